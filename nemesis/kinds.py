@@ -113,6 +113,8 @@ DISK_STALL = "disk-stall"
 DISK_SLOW = "disk-slow"
 DISK_FULL = "disk-full"
 DISK_ERROR = "disk-error"
+#: In a script, these may follow a stall of the same disk, whose waiting calls then fail.
+FAILING_DISKS = (DISK_FULL, DISK_ERROR)
 DISK_LOSE_UNSYNCED = "disk-lose-unsynced"
 POWER_CUT = "power-cut"
 DISK_FLIP = "disk-flip"
@@ -347,12 +349,12 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
         DISK_FULL: Kind(
             Capability.BREAK_DISKS,
             TargetType.NODES,
-            about="Writes fail with ENOSPC until the node stops. It later restarts.",
+            about="Writes fail with ENOSPC. A node that exits is restarted when the fault ends.",
         ),
         DISK_ERROR: Kind(
             Capability.BREAK_DISKS,
             TargetType.NODES,
-            about="Writes fail with EIO until the node stops. It later restarts.",
+            about="Writes and syncs fail with EIO. A node that exits is restarted when the fault ends.",
         ),
         DISK_LOSE_UNSYNCED: Kind(
             Capability.BREAK_DISKS,

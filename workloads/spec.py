@@ -69,6 +69,8 @@ class Step:
     must_serve: bool = False
     #: Its place in the list, which `script_thread_mapping` fills in.
     position: int = field(default=0, compare=False, repr=False)
+    #: Whether it was written without a key, before the first step that names one.
+    borrows_key: bool = field(default=False, compare=False, repr=False)
 
     @property
     def is_call(self) -> bool:

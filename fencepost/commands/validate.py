@@ -13,6 +13,7 @@ from fencepost.commands.app import EPILOG, JsonOption, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.runs.plan_display import describe_fault, plan_lines
 from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
+from fencepost.scenario.rules import likely_mistakes
 from fencepost.scenario.syntax.yaml_document import open_yaml
 from fencepost.terminal_escaping import escape_controls
 
@@ -49,12 +50,18 @@ def _found(file: Path) -> dict[str, Any]:
     """Return the scenarios, hosts or faults that a file defines. Raises ScenarioError."""
     if suite_file.is_suite(file):
         suite = suite_file.load(file)
-        return {"scenarios": [one.load().name for one in (*suite.entries, *suite.planted)]}
+        listed = [one.load() for one in (*suite.entries, *suite.planted)]
+        warnings = [f"{one.name}: {warning}" for one in listed for warning in likely_mistakes.warnings(one)]
+        return {"scenarios": [one.name for one in listed], "warnings": warnings}
     root = open_yaml(file, "a scenario, a suite or a hosts file")
     if root.has_field("hosts") and not root.has_field("workload"):
         return {"hosts": [host.address for host in hosts_file.load(file)]}
     scenario = scenarios.load(file)
-    return {"faults": _faults(scenario), "plan": plan_lines(scenario)}
+    return {
+        "faults": _faults(scenario),
+        "plan": plan_lines(scenario),
+        "warnings": list(likely_mistakes.warnings(scenario)),
+    }
 
 
 def _faults(scenario: Scenario) -> list[str]:
@@ -63,6 +70,7 @@ def _faults(scenario: Scenario) -> list[str]:
 
 def _lines(document: dict[str, Any]) -> Iterator[str]:
     yield from (f"  {label:<10}{text}" for label, text in document.get("plan", ()))
+    yield from (f"  warning   {text}" for text in document.get("warnings", ()))
     for kind in ("scenarios", "hosts"):
         for message in document.get(kind, ()):
             yield f"  {kind[:-1]:<10}{message}"

@@ -65,6 +65,7 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.violation_watch import ViolationWatch
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped, story, suite_file
+from fencepost.scenario.rules import likely_mistakes
 from fencepost.store import layout, server_data
 from nemesis.spec import FaultSpec
 
@@ -243,6 +244,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
             history = checker.read(folder.history)
             results = StoredRun(folder).judge(history)
             warnings = (
+                *likely_mistakes.warnings(scenario),
                 *analysis.version_warning(scenario, end.version),
                 *differences(scenario, folder),
                 *withheld(folder),

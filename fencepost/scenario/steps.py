@@ -58,6 +58,7 @@ def completed(spec: WorkloadSpec) -> tuple[Step, ...]:
     written = [_prefixed(step, spec.prefix) for step in spec.steps or ()]
     keys = {step.key for step in written if step.key} or {spec.key_name(1)}
     only_key = keys.pop() if len(keys) == 1 else ""
+    first_named = next((position for position, step in enumerate(written) if step.key), 0)
     steps: list[Step] = []
     for step in written:
         if not step.is_call:
@@ -65,7 +66,8 @@ def completed(spec: WorkloadSpec) -> tuple[Step, ...]:
             continue
         position = _acquire_of(step, steps)
         if position is None:
-            steps.append(_with_times(replace(step, key=step.key or only_key), spec))
+            keyed = replace(step, key=step.key or only_key, borrows_key=len(steps) < first_named)
+            steps.append(_with_times(keyed, spec))
             continue
         acquire = steps[position]
         grant = acquire.grant or f"steps[{position}]"
@@ -121,7 +123,7 @@ def _step(item: Item, adapter: Adapter | None) -> Step:
     for name in () if is_call else [name for name in fields.items if name not in _CUE_FIELDS]:
         remedy = f"only {', '.join(_CUE_FIELDS)}: no client takes it"
         fields.document.add_problem(fields.path_of(name), f"this field on a {verb} step", remedy)
-    results = partial(_results, METHODS.get(verb, verb))
+    results = partial(_results, verb)
     return Step(
         at_ns=fields.get("at", value_parsers.time_ns, 0),
         client=fields.need("client", _client, 0, "the number of a client, from 0") if is_call else 0,
@@ -156,8 +158,10 @@ def _client(item: Item) -> int:
     return item.integer(0, CLIENTS_MAX - 1)
 
 
-def _results(action: str, item: Item) -> tuple[str, ...]:
-    yes, no, *_ = words = step_results.words(action)
+def _results(verb: str, item: Item) -> tuple[str, ...]:
+    yes, no, *_ = words = step_results.words(METHODS.get(verb, verb))
+    if verb == "lost":  # the same call as `held`, but the opposite question
+        yes, no = no, yes
     synonyms = {"yes": yes, "true": yes, "no": no, "false": no, ANSWER: step_results.ANSWERED}
 
     def result(word: Item) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import heapq
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 
@@ -14,7 +13,7 @@ from nemesis.node_references import OF_STEP, signals_among
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED, REPLACED, STARTED
 from workloads import script_thread_mapping
-from workloads.spec import LEAD, WAIT, Step
+from workloads.spec import ANSWER, LEAD, WAIT, Step
 
 _ACTIONS = {
     "acquire": "acquires {key}",
@@ -79,6 +78,8 @@ def _ordered(scenario: Scenario) -> list[str]:
     named, before = _named(scenario), dependencies(scenario)
     delays = {name + STARTED: part.at_ns or 0 for name, part in named.items()}
     delays |= {name + HEALED: part.for_ns for name, part in named.items() if isinstance(part, FaultSpec)}
+    ends = _early_ends(named)
+    delays |= {name: part.retry_ns for name, part in named.items() if isinstance(part, Step) and name in ends}
     graph = TopologicalSorter(before)
     for earlier, later in _successions(scenario):
         graph.add(later + STARTED, earlier)
@@ -86,17 +87,27 @@ def _ordered(scenario: Scenario) -> list[str]:
         graph.prepare()
     positions = {signal: position for position, signal in enumerate(before)}
     times: dict[str, int] = {}
-    ready: list[tuple[int, int, str]] = []
+    due: dict[str, int] = {}
     now_ns = 0
     while graph.is_active():
         for signal in graph.get_ready():
             due_ns = delays.get(signal, 0) + max(map(times.__getitem__, before.get(signal, ())), default=0)
-            heapq.heappush(ready, (max(now_ns, due_ns), positions.get(signal, 0), signal))
-        now_ns, _, signal = heapq.heappop(ready)
-        times[signal] = now_ns
+            due[signal] = max(now_ns, due_ns)
+        due |= {signal: now_ns for signal in due if times.keys() & ends.get(signal, ())}
+        signal = min(due, key=lambda signal: (due[signal], positions.get(signal, 0), signal))
+        now_ns = times[signal] = due.pop(signal)
         graph.done(signal)
     started = [signal.removesuffix(STARTED) for signal in times if signal.endswith(STARTED)]
     return list(dict.fromkeys((*started, *named)))
+
+
+def _early_ends(named: dict[str, Step | FaultSpec]) -> dict[str, tuple[str, ...]]:
+    """Return the events of each `until`, by the signal of the end that the first of them brings forward."""
+    return {
+        name if isinstance(part, Step) else name + HEALED: part.until
+        for name, part in named.items()
+        if signals_among(part.until) and ANSWER not in part.until
+    }
 
 
 def action(do: str, client: int | None, key: str, node: str | None) -> str:

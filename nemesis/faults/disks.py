@@ -3,6 +3,9 @@
 The place injects the fault, and the disk reports whether the node ran into it. A node must stop on a full or failing
 disk, because its contents are then unknown, so healing restarts it on a healthy one. Losing unsynced data requires a
 kill between a write and its sync, followed by the same restart.
+
+A disk has one fault at a time. But a failure that a script cues takes over from a stall, so that a call hangs and then
+fails. Timed and random faults do not, since stored seeds must give the same histories.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from nemesis import step_signals
 from nemesis.faults.power_cuts import require_data_on_disks
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Inapplicable, Skipped
-from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL
+from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL, FAILING_DISKS
 from nemesis.schedule import PlannedFault
 
 #: Nodes under load write many times a second. Without a write in this time, the fault has no evidence.
@@ -47,17 +50,21 @@ class Disks(ProcessFaults):
     _changes = frozenset({ProcessState.RUNNING})
 
     def __init__(
-        self, kind: str, place: Place, nodes: Sequence[str], holds: ProcessOwners, broken: dict[str, str]
+        self, kind: str, place: Place, nodes: Sequence[str], holds: ProcessOwners, broken: dict[str, Fault]
     ) -> None:
         super().__init__(place, nodes, holds)
         self.kind = kind
         #: These depend only on the node's own writes for evidence and kill no process, so other faults need not wait.
         self.patient = kind in (DISK_STALL, DISK_SLOW)
         self._broken = broken
+        #: The IDs of the faults that may take over from a stall.
+        self._cued: set[str] = set()
 
     async def prepare(self, planned: PlannedFault) -> Fault:
         """Choose the targets and the sync delay. The delay is drawn here so that a replay uses the same one."""
         fault = await super().prepare(planned)
+        if self.kind in FAILING_DISKS and (planned.spec.id or planned.spec.uses_signals):
+            self._cued.add(fault.id)
         if self.kind not in (DISK_LOSE_UNSYNCED, DISK_SLOW):
             return fault
         slow_ms = random.Random(f"{planned.stream}/slow").randint(*planned.spec.span_ms("slow"))
@@ -74,15 +81,19 @@ class Disks(ProcessFaults):
         return evidence
 
     async def _inject(self, fault: Fault) -> str:
-        targets = [node for node in fault.targets if node not in self._broken]
+        targets = [node for node in fault.targets if self._is_open_to(fault, node)]
         if not targets:
             raise Skipped(f"the disk of {', '.join(fault.targets)} already has another fault")
-        self._broken.update(dict.fromkeys(targets, fault.id))
+        self._broken.update(dict.fromkeys(targets, fault))
         if self.kind == DISK_LOSE_UNSYNCED:
             return await self._lose(fault, targets)
         if self.kind == DISK_SLOW:
             return await self._slow_down(fault, targets)
         return "; ".join(await all_of(self._break(fault, node) for node in targets))
+
+    def _is_open_to(self, fault: Fault, node: str) -> bool:
+        earlier = self._broken.get(node)
+        return earlier is None or (earlier.kind == DISK_STALL and fault.id in self._cued)
 
     async def _slow_down(self, fault: Fault, targets: Sequence[str]) -> str:
         """Slow down all targets' disks, including idle ones, which may write later."""
@@ -168,7 +179,7 @@ class Disks(ProcessFaults):
         return (await self._place.account(node)).partition(";")[0]
 
     async def undo(self, fault: Fault) -> None:
-        mine = [node for node, by in self._broken.items() if by == fault.id]
+        mine = [node for node, by in self._broken.items() if by.id == fault.id]
         await all_of(_capable(self._place).break_disk(node, None) for node in mine)
         for node in mine:
             del self._broken[node]

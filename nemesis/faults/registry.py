@@ -18,7 +18,7 @@ from nemesis.faults.partition import FlappingPartitions, Partitions
 from nemesis.faults.power_cuts import PowerCuts
 from nemesis.faults.processes import CrashLoops, Kills, Pauses, ProcessOwners, Stops, Upgrades
 from nemesis.faults.starvation import ResourceStarvation
-from nemesis.injector import FaultInjector
+from nemesis.injector import Fault, FaultInjector
 
 SHAPED = (
     kinds.DELAY,
@@ -35,7 +35,7 @@ SHAPED = (
 def built_in(place: Place, clock_bound: ClockBound) -> list[FaultInjector]:
     """Return one injector per kind. Validation has already rejected faults that the place does not support."""
     nodes, cuts, holds, shapings = place.nodes, CutLinks(place), ProcessOwners(), ActiveShaping(place)
-    broken_disks: dict[str, str] = {}
+    broken_disks: dict[str, Fault] = {}
     undamaged: dict[str, Files] = {}
     return [
         Partitions(place, nodes, cuts),

@@ -416,14 +416,17 @@ class SimNode:
         if batches and self._mode is not None:
             self._hits += 1
             if self._mode in (DiskMode.ERROR, DiskMode.FULL):
-                self._disk.crash()
-                self._die(f"failed reason='the disk failed ({self._mode})'")
+                self._fail_write()
                 return
         self._disk.write(batches)
         if self._mode in (DiskMode.STALL, DiskMode.HELD) and batches:
             return  # continues when the disk is healed
         took = self._fsync.draw(self._disk_draws) if batches else 0
         self._loop.after(max(took, self._slow_ns), self._synced, self.life)
+
+    def _fail_write(self) -> None:
+        self._disk.crash()
+        self._die(f"failed reason='the disk failed ({self._mode})'")
 
     def _synced(self, life: int) -> None:
         if life != self.life or not self._in_fsync or (self._mode is DiskMode.HELD and self._disk.unsynced_bytes):
@@ -451,7 +454,10 @@ class SimNode:
         waiting = (DiskMode.STALL, DiskMode.HELD)
         stalled = self._mode in waiting and mode not in waiting
         self._mode, self._slow_ns, self._hits = mode, slow_ms * MS, 0
-        if stalled and self._in_fsync:
+        if stalled and self._in_fsync and mode in (DiskMode.ERROR, DiskMode.FULL):
+            self._hits += 1
+            self._fail_write()
+        elif stalled and self._in_fsync:
             self._loop.after(self._fsync.draw(self._disk_draws), self._synced, self.life)
 
     def disk_report(self) -> DiskReport:

@@ -159,8 +159,8 @@ class Narrator:
             return self._assertion(position, result, call)
         elif result == SKIPPED and step.when is None and not step.until:  # a missed trigger has its own warning
             self.caveat(f"{name} was skipped, because its lock had not been granted")
-        elif step.retry_ns and not (step.needs or step.until) and _ran_out(step, result):
-            self.caveat(f"{name} gave up after {format_duration(step.retry_ns)}: {found}")
+        elif call is not None and step.retry_ns and not (step.needs or step.until) and _ran_out(step, result):
+            self.caveat(f"{name} gave up after {(call.time - self._began_ns[position]) / 1e9:.1f} s: {found}")
         return {}
 
     def _assertion(self, position: int, result: str, call: Event | None) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from checker import CLAIMS, EXCUSABLE, NEVER_INVALID, PromiseError, Promises
 from checker.claims import asserted, log_messages
 from checker.claims.coverage import FAULT_KINDS
-from cluster import places, registry, systems
+from cluster import log_patterns, places, registry, systems
 from cluster.libraries import adapter_metadata
 from cluster.places.base import Capability
 from cluster.places.simulation_options import DEFAULT_OPTIONS
@@ -26,7 +26,7 @@ from cluster.systems.server import Server, has_client
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters, container_fields, credentials, fault_plan, story
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
-from fencepost.scenario.rules import step_capability_checks, stories, trigger_validation, walks
+from fencepost.scenario.rules import dead_ends, step_capability_checks, stories, trigger_validation, walks
 from fencepost.scenario.steps import WITHOUT_GRANT
 from fencepost.scenario.syntax.yaml_document import choice
 from nemesis import other_services
@@ -63,13 +63,14 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
         yield RuleViolation(
             "fail_on_log", "this field with `servers`, whose logs cannot be read", "nodes that Fencepost starts"
         )
+    yield from _log_patterns(scenario)
     yield from _sharing(scenario)
     yield from _workload(scenario)
     yield from _usage(scenario)
     yield from _faults(scenario)
     yield from _client_links(scenario)
     yield from _credentials(scenario)
-    for problem in trigger_validation.problems(scenario):
+    for problem in list(trigger_validation.problems(scenario)) or dead_ends.problems(scenario):
         yield RuleViolation(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
     with contextlib.suppress(UnknownNameError):  # reported by _names
         for problem in stories.problems(scenario):
@@ -78,6 +79,13 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
         yield RuleViolation(problem.field, problem.found, problem.remedy, ("nemesis", "nodes", "place"))
     yield from _coverage(scenario)
     yield from _expectation(scenario)
+
+
+def _log_patterns(scenario: Scenario) -> Iterator[RuleViolation]:
+    with contextlib.suppress(UnknownNameError):  # reported by _library
+        for pattern in adapters.log_patterns(scenario):
+            if wrong := log_patterns.problem(pattern):
+                yield RuleViolation("fail_on_log", *wrong)
 
 
 def _names(scenario: Scenario) -> Iterator[RuleViolation]:

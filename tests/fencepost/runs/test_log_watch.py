@@ -8,9 +8,12 @@ import pytest
 import checker
 from checker import Verdict
 from checker.history import Recorder
-from cluster import redaction
+from checker.recordings.logs import field_map
+from cluster import log_patterns, redaction
 from cluster.errors import PlaceError
 from cluster.libraries import adapter_metadata
+from cluster.places.processes import log_limits
+from cluster.places.processes.node_log import NodeLog
 from cluster.registry import UnknownNameError
 from fencepost.findings import same_bug, violations
 from fencepost.report import bug_entry
@@ -38,12 +41,12 @@ class Logs:
         return self.texts[node][offset:].encode(), len(self.texts[node])
 
 
-def judged(watch):
+def judged(watch, during=lambda: None):
     recorder, events = Recorder(lambda: 0), []
 
     async def run():
         async with watch.recording(lambda *fields, **named: events.append(recorder.append(*fields, **named))):
-            pass
+            during()
 
     asyncio.run(run())
     return checker.check(events, ["mutual-exclusion"]).claims["logs"]
@@ -114,3 +117,68 @@ def test_each_message_has_its_entry_its_id_and_its_replay(tmp_path):
     assert fencepost("repro", run.resolve() / "repro.yaml", cwd=tmp_path).returncode == 1
     (tmp_path / "s.yaml").write_text(SCENARIO % "Traceback")
     assert fencepost("run", "s.yaml", cwd=tmp_path).returncode == 0
+
+
+class LimitedLog:
+    nodes = ("n1",)
+
+    def __init__(self, folder):
+        self.log = NodeLog(folder / "node.log")
+
+    async def read_log(self, node, offset):
+        return self.log.read(offset)
+
+    def flood(self, message):
+        for number in range(300):
+            self.log.append(f"level=info msg={message if number == 200 else 'applied'} index={number}\n".encode())
+
+
+class WatchedLog(LimitedLog):
+    def watch_log(self, node, pattern, select):
+        self.log.watch(pattern, select)
+
+
+@pytest.mark.parametrize(
+    ("place", "message", "verdict"),
+    [
+        (WatchedLog, "diverged", Verdict.INVALID),
+        (WatchedLog, "stored", Verdict.VALID),
+        (LimitedLog, "diverged", Verdict.UNKNOWN),
+    ],
+)
+def test_the_rate_limit_hides_no_match(tmp_path, monkeypatch, place, message, verdict):
+    for name, limit in {"BURST_BYTES": 1000, "BYTES_PER_S": 0, "RESERVE_BYTES": 0}.items():
+        monkeypatch.setattr(log_limits, name, limit)
+    logs = place(tmp_path)
+    assert judged(LogWatch(logs, ["diverged", "limit"]), lambda: logs.flood(message)).verdict is verdict
+    assert logs.log.path.stat().st_size < 2000
+
+
+def test_a_log_that_was_cut_before_it_was_read_is_no_pass(tmp_path, monkeypatch):
+    monkeypatch.setattr(log_limits, "FILE_BYTES_MAX", 1000)
+    monkeypatch.setattr(log_limits, "EDGE_BYTES", 50)
+    logs = WatchedLog(tmp_path)
+    logs.flood("applied")
+    watch = LogWatch(logs, ["diverged"], from_start=False)
+    judged(watch)
+    assert judged(watch, lambda: logs.flood("diverged")).verdict is Verdict.UNKNOWN
+
+
+@pytest.mark.parametrize("pattern", ["true", "a{99999999999}", r"(\w+=?\w* ?)+panic"])
+@pytest.mark.parametrize("field", ["fail_on_log", "when"])
+def test_a_switch_or_a_slow_pattern_is_refused(tmp_path, monkeypatch, pattern, field):
+    monkeypatch.setattr(field_map, "REGEX_BUDGET_S", 0.05)
+    triggered = SCENARIO.replace("at: 1s", "when: {log: %s}").replace("fail_on_log: %s", "")
+    (tmp_path / "s.yaml").write_text((triggered if field == "when" else SCENARIO) % f"'{pattern}'")
+    with pytest.raises(ScenarioError, match=field):
+        load(tmp_path / "s.yaml")
+
+
+def test_a_pattern_that_is_slow_only_on_a_real_line_is_no_pass(monkeypatch):
+    monkeypatch.setattr(field_map, "REGEX_BUDGET_S", 0.05)
+    assert judged(LogWatch(Logs(n1="#" * 80 + " !\n"), ["(#|##)+!"])).verdict is Verdict.UNKNOWN
+
+
+@pytest.mark.parametrize("pattern", [r"\[fatal\]", "[Ff]atal", "[a-z]+ lost", "[abcdef]{8}", r".*ERROR.*\d+ lost.*"])
+def test_an_ordinary_pattern_gets_no_complaint(pattern):
+    assert (log_patterns.problem(pattern), log_patterns.warning(pattern)) == (None, None)

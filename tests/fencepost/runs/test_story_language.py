@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from checker import story
 from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.runs import workload_phases
 from fencepost.runs.results import step_table
 from fencepost.runs.stories.round_check import RoundCheck
 from fencepost.runs.stories.seats import Seats
@@ -293,3 +295,31 @@ def test_the_events_judged_between_rounds_grow_linearly(perform, monkeypatch):
     run = perform([FIRST], (), "repeat: 40")
     assert len(sizes) >= 39
     assert sum(sizes) < 4 * len(run.events)
+
+
+def test_a_stalled_write_fails_when_the_disk_does(perform):
+    faults = (
+        "id: stall, fault: disk-stall, target: f, until: eio.started",
+        "id: eio, fault: disk-error, target: f, after: [stall, first], at: 1s, for: 1s",
+    )
+    run = perform([f"{FIRST}, node: leader, after: stall.started"], faults, "roles: {f: follower}")
+    assert run.results.exit_code == 0
+    assert hit(run, "disk-error") == hit(run, "disk-stall") == [[cast(run)["f"]]]
+
+
+@pytest.mark.parametrize(
+    ("steps", "top", "violated", "waits"),
+    [
+        ([f"{RIVAL}, expect: refused"], "", (), False),
+        ([f"{RIVAL}, expect: refused", "client: 1, do: acquire, key: brief, lease: 4s"], "", (), False),
+        ([f"{RIVAL}, expect: refused"], "checks: [mutual-exclusion]", (), False),
+        ([f"{RIVAL}, expect: granted"], "", ("asserted",), False),
+        ([f"{RIVAL}, expect: refused"], "checks: [ghosts]", (), True),
+        ([f"{RIVAL}, expect: refused"], "reproduces: {checks: [recovery]}", (), True),
+    ],
+)
+def test_real_nodes_wait_only_for_a_lease_that_is_tested(perform, monkeypatch, steps, top, violated, waits):
+    monkeypatch.setattr(workload_phases, "places", SimpleNamespace(loop_factory=lambda _: None))
+    run = perform([f"{FIRST.replace('2s', '20s')}, key: job", f"{steps[0]}, key: job", *steps[1:]], (), top)
+    assert (run.violated, run.results.exit_code) == (violated, len(violated))
+    assert (run.simulated_s > 20) == waits

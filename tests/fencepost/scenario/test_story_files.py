@@ -6,6 +6,7 @@ import pytest
 
 from fencepost.scenario import ScenarioError, dump, load, story_order
 from fencepost.scenario.brief import dump_brief, fitted
+from fencepost.scenario.rules import likely_mistakes
 
 STORY = """\
 library: etcd-lock
@@ -99,3 +100,58 @@ def test_a_renewal_has_the_lease_of_its_acquire(read):
     scenario = read("workload: {lease: 2s, steps: [{client: 0, do: acquire, lease: 5s}, {client: 0, do: renew}]}")
     assert scenario.workload.steps[1].value == (("lease_ms", 5000),)
     assert read(dump_brief(scenario)) == scenario
+
+
+def script(steps, faults=(), top=""):
+    steps, faults = (", ".join(f"{{{part}}}" for part in parts) for parts in (steps, faults))
+    return f"place: sim\nnodes: 3\nroles: {{a: one}}\nworkload: {{steps: [{steps}]}}\nnemesis: [{faults}]\n{top}"
+
+
+TAKE, FREE = "id: take, client: 0, do: acquire", "id: free, client: 0, do: release"
+DOWN = "id: f, fault: kill, target: a, until: take"
+STALL = "id: f, fault: disk-stall, target: a, until: g.started"
+
+
+@pytest.mark.parametrize(
+    ("steps", "faults", "dead", "alive"),
+    [
+        ([f"{TAKE}, needs: X", FREE], [], "refused", "answered"),
+        ([f"{TAKE}, expect: refused", FREE, "after: X, client: 1, do: acquire"], [], "free", "take"),
+        ([f"{TAKE}, needs: X, expect: refused"], [], "granted", "answered"),
+        ([f"{TAKE}, after: [f, X.serves]"], [DOWN], "a", "n1"),
+        (["id: take, after: f, do: lead, node: X"], [DOWN], "a", "n1"),
+        ([TAKE], ["fault: pause, target: a, until: X.leads"], "a", "n1"),
+        ([TAKE], [STALL, "id: g, fault: X, target: a, after: f, for: 1s"], "disk-slow", "disk-error"),
+    ],
+)
+def test_what_can_never_happen_is_refused(read, steps, faults, dead, alive):
+    read(script(steps, faults).replace("X", alive))
+    with pytest.raises(ScenarioError):
+        read(script(steps, faults).replace("X", dead))
+
+
+@pytest.mark.parametrize(
+    ("steps", "top", "fields"),
+    [
+        ([TAKE, FREE, "client: 1, do: acquire, key: other"], "", ["workload.steps[0]"]),
+        ([f"{TAKE}, key: job", "client: 1, do: acquire"], "", []),
+        ([f"{TAKE}, expect: refused", FREE], "", ["workload.steps[1]"]),
+        (["client: 0, do: acquire, retry: 9s, must_serve: true"], "", ["workload.steps[0]"]),
+        ([TAKE], "fail_on_log: '[fatal]'", ["fail_on_log"]),
+        ([f"{TAKE}, when: {{log: '[WARN] slow'}}"], "", ["workload.steps[0].when"]),
+    ],
+)
+def test_a_likely_mistake_gets_a_warning(read, steps, top, fields):
+    assert [text.partition(":")[0] for text in likely_mistakes.warnings(read(script(steps, top=top)))] == fields
+
+
+@pytest.mark.parametrize("verb", ["held", "lost"])
+def test_yes_answers_the_question_that_the_step_asks(read, verb):
+    scenario = read(f"library: redis-py\nworkload: {{steps: [{{{TAKE}}}, {{client: 0, do: {verb}, expect: yes}}]}}")
+    assert read(dump(scenario)).workload.steps[1].expect == (verb,)
+
+
+def test_a_repeated_step_ends_at_its_event(read):
+    steps = f"{TAKE}, retry: 10s, until: enough", "id: enough, at: 5s, do: wait", "id: late, at: 7s, do: wait"
+    scenario = read(script(steps, ["id: lag, fault: partition, target: a, after: take, for: 1s"]))
+    assert [line.split()[0] for line in story_order.lines(scenario)] == ["take", "enough", "lag", "late"]
