@@ -32,7 +32,7 @@ from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
-from checker.error_reasons import ABANDONED, NOT_CONNECTED, UNENDING
+from checker.error_reasons import ABANDONED, DIED, NOT_CONNECTED, UNENDING
 from checker.history import Event
 from checker.lock.grant_intervals import HANDOVER
 from checker.operations import SETUP_MS, SHARED, SINGLE_USE, UNLIMITED
@@ -337,7 +337,8 @@ class Interpreter:
             named = {name: part for name, part in (done.outcome.value or {}).items() if name not in remarks}
             release = Op(done.thread, "release", op.key, named)
             self._grants.setdefault(done.thread, []).append(release)
-        if done.outdated and isinstance(worker.client, SupportsDetach):
+        # A library's process outlives its connection to the harness, and would keep the lock of a client that has died.
+        if (done.outdated or done.outcome.error == DIED) and isinstance(worker.client, SupportsDetach):
             worker.client.kill_on_close()
         ended = done.outcome.type == "info" or done.outdated
         gone = backed is not None and ended and backed.gone
@@ -520,7 +521,7 @@ async def _call_with_fault(client: LockClient, op: Op) -> Outcome:
     if op.fate is CallFault.LOSES_REQUEST:
         return Outcome("info", error="request-lost")
     if op.fate is CallFault.DIES and op.f != "acquire":
-        return Outcome("info", error="died")  # as after any `info`, the connection is then closed
+        return Outcome("info", error=DIED)  # as after any `info`, the connection is then closed
     began_s = asyncio.get_running_loop().time()
     outcome = await _ask(client, op)
     if op.fate is CallFault.LOSES_REPLY:
@@ -528,7 +529,7 @@ async def _call_with_fault(client: LockClient, op: Op) -> Outcome:
     if outcome.type == "ok":
         after_s = (op.value or {})["abandon_ms"] / 1000
         await asyncio.sleep(began_s + after_s - asyncio.get_running_loop().time())
-        return Outcome("info", error="died")
+        return Outcome("info", error=DIED)
     return outcome
 
 

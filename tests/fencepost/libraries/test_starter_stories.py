@@ -93,6 +93,13 @@ def test_a_refusal_changes_no_file(words, hint, tmp_path):
     assert {file: file.read_text() for file in tmp_path.iterdir()} == before
 
 
+@needs_program("flock")
+@pytest.mark.slow
+def test_a_lock_without_a_lease_ends_with_the_process_of_a_client_that_dies(tmp_path):
+    done = fencepost("run", written(tmp_path, "--adapter", "flock")["kill-holder"], cwd=tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
 @needs_program("etcd")
 @needs(privileges.unsupported())
 @pytest.mark.slow
