@@ -15,7 +15,7 @@ from itertools import islice
 import typer
 
 from checker import judged_summary, story
-from checker.claims import believed_overlaps
+from checker.claims import believed_overlaps, release_answers
 from checker.severity import headline_of, is_safety
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
@@ -72,7 +72,7 @@ def problem_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
 
 def scope_lines(results: Results) -> Iterator[str]:
     """Yield the checks that passed, those that judged nothing, and the safety checks that a known limit weakened."""
-    limited = [name for name, result in results.claims.items() if result.exempted and is_safety(name)]
+    limited = [name for name, result in results.claims.items() if _has_exempted_harm(name, result)]
     rows = {
         "passed": _claims_with(results, Verdict.VALID),
         "skipped": [
@@ -98,6 +98,11 @@ def brief_lines(results: Results, explained: Collection[str]) -> Iterator[str]:
 
 def warning_lines(warnings: Iterable[str]) -> Iterator[str]:
     return (typer.style("warning     ", fg="yellow") + indented(warning) for warning in warnings)
+
+
+def _has_exempted_harm(claim: str, result: ClaimResult) -> bool:
+    # `answers` exempts each answer after a fault unseen, even a true one, so nearly every run would name it.
+    return bool(result.exempted) and is_safety(claim) and claim != release_answers.CLAIM
 
 
 def _claims_with(results: Results, verdict: Verdict) -> list[str]:

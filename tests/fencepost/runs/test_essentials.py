@@ -26,7 +26,8 @@ def shown(end, *, verbose=False):
 
 
 def test_a_pass_under_load_leaves_what_its_faults_explain_to_verbose():
-    end = ended({"errors": PASSED, "available": replace(PASSED, exempted={"fault during the call": 4321})})
+    disturbed = replace(PASSED, exempted={"fault during the call": 4321})
+    end = ended({"errors": PASSED, "available": disturbed, "answers": disturbed})
     checks, verdict = shown(end).splitlines()
     assert all(name in checks for name in end.results.claims)
     assert ("VALID" in verdict, "9,000" in verdict) == (True, True)
