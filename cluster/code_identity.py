@@ -30,6 +30,7 @@ class Subject:
     installed files of a Python distribution, so it is equal for a folder and the wheel built from it. `modified` means
     that tracked files differed from `commit`. `repo_digests` are an image's names in registries, as NAME@sha256:SUM.
     `layers_sha256` covers an image's layers and settings: the containerd store gives even a cached build a new ID.
+    `source_sha256` covers the checkout and the settings that built it: a layer's digest covers its files' times.
     """
 
     kind: Kind
@@ -41,6 +42,7 @@ class Subject:
     code_sha256: str | None = None
     repo_digests: tuple[str, ...] = ()
     layers_sha256: str | None = None
+    source_sha256: str | None = None
 
     @staticmethod
     def of_path(kind: Kind, path: Path, name: str | None = None, version: str | None = None) -> Subject:
@@ -81,6 +83,8 @@ class Subject:
         """Return whether `other` is the same code. Compare digests if both have one, or else names and versions."""
         if self.layers_sha256 and self.layers_sha256 == other.layers_sha256:
             return True
+        if self.source_sha256 and self.source_sha256 == other.source_sha256:
+            return True
         if self.code_sha256 and other.code_sha256:
             return self.code_sha256 == other.code_sha256
         if self.sha256 and other.sha256:
@@ -96,10 +100,11 @@ class SupportsSubjects(Protocol):
         """Identify the code under test, most important first. Called before the start and again after the run."""
 
 
-def build_digests(components: Sequence[Subject]) -> tuple[str, str]:
-    """Return two digests of all the code of a run: the one to store, and the one that earlier releases stored.
+def build_digests(components: Sequence[Subject]) -> tuple[str, str, str]:
+    """Return three digests of all the code of a run. The code is unchanged if a stored digest equals any of them.
 
-    The code is unchanged if a stored digest equals either. The second takes an image's ID for its identity.
+    The first is the one to store, and identifies an image by its source where that is known. The second takes an
+    image's ID for its identity, and the third its layers.
     """
 
     def identity(part: Subject) -> str:
@@ -108,8 +113,10 @@ def build_digests(components: Sequence[Subject]) -> tuple[str, str]:
     def short(names: Iterable[str]) -> str:
         return hashlib.sha256(" ".join(sorted(set(names))).encode()).hexdigest()[:12]
 
-    by_content = (part.layers_sha256 or identity(part) for part in without_aliases(components))
-    return short(by_content), short(map(identity, components))
+    parts = without_aliases(components)
+    by_source = (part.source_sha256 or part.layers_sha256 or identity(part) for part in parts)
+    by_content = (part.layers_sha256 or identity(part) for part in parts)
+    return short(by_source), short(map(identity, components)), short(by_content)
 
 
 def without_aliases(components: Sequence[Subject]) -> list[Subject]:

@@ -9,6 +9,7 @@ from typing import Any
 from rich.console import Console
 
 from fencepost import changed_calls, replays
+from fencepost.evidence import Evidence, Risk
 from fencepost.locktest import runner as locktest
 from fencepost.locktest.checkpoints import FileBugs
 from fencepost.replays.terminal import Display
@@ -45,6 +46,8 @@ def replay(
     until: float = math.inf,
     display: Display | None = None,
     once: bool = False,
+    evidence: Evidence | None = None,
+    risk: Risk = Risk.ONCE,
 ) -> replays.Replay:
     """Replay the file of a run, case, test or search, as `replays.replay` does. Raises UserError.
 
@@ -52,7 +55,18 @@ def replay(
     """
     display = display or Display(Console(quiet=True))
     bug = replays.wanted(scenario, entry)
-    done = replays.replay(scenario, bug, store, times=times, until=until, display=display, run=run, once=once)
+    done = replays.replay(
+        scenario,
+        bug,
+        store,
+        times=times,
+        until=until,
+        display=display,
+        run=run,
+        once=once,
+        evidence=evidence,
+        risk=risk,
+    )
     if not done.stopped and changed_calls.request_is_gone(done.outcomes) and (call := changed_calls.call_of(scenario)):
         display.say(call.announcement())
         test, outcome = locktest.run(call.test(), store, display.console)

@@ -16,6 +16,7 @@ from fencepost.audit.fault_table import FaultTable
 from fencepost.exits import UserError
 from fencepost.findings import storage
 from fencepost.locktest.results import result as lock_test
+from fencepost.replays import edits
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
@@ -80,7 +81,9 @@ class Baseline:
             example = RunFolder(self._path / "findings" / finding.id)
             kind = vocabulary.capitalized(vocabulary.bug(finding.signature.claim))
             sentence = finding.entry.sentence if finding.entry else f"{kind}, {finding.id}"
-            bug = EarlierBug(finding.id, sentence, min(finding.scenarios, default=""), _build(example))
+            origin = edits.origin_of(example.repro)
+            scenario = min(finding.scenarios, default="") if origin is None else origin.name
+            bug = _earlier(finding.id, sentence, scenario, example)
             reports.append(Report(bug, example.repro, finding.entry))
         return reports
 
@@ -89,8 +92,9 @@ def _expects_violation(run: index.Run) -> bool:
     return run.verdict == "invalid" and not run.violated
 
 
-def _build(run: RunFolder) -> str:
-    return build_digests(run.components())[0]
+def _earlier(name: str, sentence: str, scenario: str, run: RunFolder) -> EarlierBug:
+    source, _, content = build_digests(run.components())
+    return EarlierBug(name, sentence, scenario, content, source=source)
 
 
 def _reports_of(run: index.Run) -> Iterator[Report]:
@@ -100,7 +104,7 @@ def _reports_of(run: index.Run) -> Iterator[Report]:
     entries = bug_entry.read(run.path)
 
     def report(name: str, sentence: str, file: Path, entry: BugEntry | None) -> Report:
-        return Report(EarlierBug(name, sentence, run.scenario, _build(folder)), file, entry)
+        return Report(_earlier(name, sentence, run.scenario, folder), file, entry)
 
     if lock_test.read(run.path) is not None:
         by_id = {entry.id: entry for entry in entries}

@@ -18,10 +18,12 @@ from fencepost import audit_folder, replays, run_or_test
 from fencepost.audit.baseline import Report
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.exits import Exit, UserError
+from fencepost.replays import edits, reports
 from fencepost.runs.results import repro_file, tables
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError, read
+from fencepost.scenario.reproduces import Reproduces
 from fencepost.store import index
 from fencepost.suites import finding_replays
 from fencepost.suites.comparison import Row
@@ -48,11 +50,15 @@ class BugReplays:
         earlier_runs = self._runs()
         try:
             story = read(report.file)
-            story = replace(story, reproduces=replays.wanted(story, report.entry))
+            wanted = replays.wanted(story, report.entry)
+            evidence = replace(reports.evidence(story, wanted or Reproduces()), clean=0)
+            # The next audit has only the file. If this replay has never failed, that must say so.
+            story = replace(story, reproduces=wanted and wanted.with_rate(evidence.failures, max(1, evidence.chances)))
             (self.out / STORIES).mkdir(exist_ok=True)
             repro_file.write(self.out / story_file, story)
+            followed = self._followed(bug, story, report.file)
             # One run is a regression test. More are needed only to show that a bug is gone.
-            bug = self._replay(bug, story, times=1 if report.bug.fate is Fate.FIXED else None)
+            bug = self._replay(bug, followed, times=1 if report.bug.fate is Fate.FIXED else None)
         except (ScenarioError, UserError) as problem:
             bug = structs.replace(bug, reason=f"not replayed: {problem}")
         except KeyboardInterrupt:
@@ -72,10 +78,22 @@ class BugReplays:
     def _runs(self) -> list[str]:
         return [run.folder for run in reversed(index.runs(self.out / audit_folder.RUNS, keep=False))]
 
-    def _replay(self, bug: EarlierBug, story: Scenario, times: int | None) -> EarlierBug:
+    def _followed(self, bug: EarlierBug, story: Scenario, file: Path) -> edits.Followed:
+        """Return the story as today's suite has it, and keep its origin for the next audit. Raises UserError."""
+        origin = edits.origin_of(file)
+        if origin is not None:
+            repro_file.write(edits.origin_file(self.out / bug.story), origin)
+        current = self._counterpart(bug, story)
+        if current.name != bug.scenario:  # it only supplies the code
+            return edits.Followed(edits.on_code_of(story, current))
+        return edits.follow(story, origin, current)
+
+    def _replay(self, bug: EarlierBug, followed: edits.Followed, times: int | None) -> EarlierBug:
         if self.interrupted:
             raise UserError("the audit was interrupted")
-        scenario = finding_replays.on_code_of(story, self._counterpart(bug, story))
+        withdrawn = structs.replace(bug, reason=f"no longer checked: {followed.edit}")
+        if (scenario := followed.scenario) is None:
+            return withdrawn
         self.console.print(tables.row("replaying", bug.sentence), soft_wrap=True)
         began_s = time.monotonic()
         replay = run_or_test.replay(scenario, self.out / audit_folder.RUNS, times=times)
@@ -87,6 +105,8 @@ class BugReplays:
         if replay.signal or replay.stopped:
             self._interrupt()
         fate, reason = self._fate(bug, replay)
+        if followed.edit and fate is not Fate.REPRODUCED:
+            return withdrawn
         return structs.replace(bug, fate=fate, reason=reason)
 
     def _interrupt(self) -> None:
@@ -112,7 +132,7 @@ class BugReplays:
             return Fate.NOT_SEEN, f"now a known limit: {', '.join(replay.known_limits)}"
         if all(component.sha256 != self.subject.sha256 for component in components):
             return Fate.NOT_SEEN, f"{reason}, but the replay did not use {self.subject.release}"
-        if bug.build in build_digests(components):
+        if not {bug.build, bug.source}.isdisjoint(build_digests(components)):
             return Fate.NOT_SEEN, f"{reason}, but the code is the same"
         return Fate.FIXED, reason
 

@@ -29,6 +29,8 @@ class EarlierBug(msgspec.Struct, frozen=True):
     fate: Fate = Fate.NOT_SEEN
     reason: str = ""
     runs: tuple[str, ...] = ()
+    #: A second digest of that code, which a rebuilt image keeps.
+    source: str = ""
 
     def describe(self) -> str:
         return f"{self.sentence} ({self.reason})"

@@ -32,6 +32,8 @@ SUITE = Path("ci/fencepost.yaml")
 WORKFLOWS = {"github": Path(".github/workflows/fencepost.yml"), "gitlab": Path(".gitlab-ci.yml")}
 #: Used if the repository already has a pipeline.
 _GITLAB_INCLUDE = Path("ci/fencepost.gitlab-ci.yml")
+#: A fresh runner builds other layers every night. The label shows when they are the same code.
+_LABEL = "--label org.opencontainers.image.revision=$(git rev-parse HEAD)"
 _MINUTES_MIN = 10
 #: A generous allowance for starting, recovering and checking one run.
 _OVERHEAD_S = 60
@@ -119,7 +121,9 @@ def _builds(scenarios: Sequence[Scenario]) -> tuple[list[str], list[str]]:
     root = Path.cwd()
     own = {one.name: one for scenario in scenarios for one in prebuilt_images.of(scenario, root) if one.own}
     commands = {name: one.build_command(root) for name, one in own.items()}
-    return [*filter(None, commands.values())], [name for name, command in commands.items() if command is None]
+    return [f"{command} {_LABEL}" for command in commands.values() if command], [
+        name for name, command in commands.items() if command is None
+    ]
 
 
 def _from_suite(path: Path | str) -> str:

@@ -158,6 +158,9 @@ def suite(
         entries = runner.run(plan, journal, folder, progress, width, cluster, filing=filing)
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
+    if not journal.interrupted:
+        replays.measure(planned, entries, journal.name, plan.left_s(journal.spent_s()))
+        journal.interrupted = replays.interrupted
     result, found = findings_update.conclude(
         name,
         [*entries, *replays.entries],

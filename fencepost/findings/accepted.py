@@ -16,7 +16,9 @@ from pathlib import Path
 
 from packaging.version import InvalidVersion, Version
 
+from checker.claims import asserted
 from fencepost.findings.finding import Finding
+from fencepost.findings.same_bug import gravity
 from fencepost.findings.signature import Signature
 from fencepost.findings.violations import Violation
 from fencepost.run_folder import RunFolder
@@ -80,13 +82,21 @@ def of(findings: Iterable[Finding], accepted: Mapping[str, Accepted], today: dat
 def in_force(findings: Sequence[Finding], accepted: Mapping[str, Accepted], today: date) -> set[tuple[str, str]]:
     """Return the finding's ID and the bug ID of each unexpired acceptance that applies to the latest suite run."""
     entries = matched(findings, accepted)
-    return {
-        (finding.id, name)
-        for finding in findings
-        if (last := finding.nights[-1]).seen
-        for name in finding.latest_ids
-        if name in entries and entries[name].holds(today, last.version, last.server)
-    }
+    valid = set()
+    for finding in findings:
+        if not (last := finding.nights[-1]).seen:
+            continue
+        listed = entries.keys() & {finding.id, *(other.signature.id for other in finding.further)}
+        own = {name for name in listed if entries[name].holds(today, last.version, last.server)}
+        for name in finding.latest_ids:
+            if name in own or any(covers(finding.claim_of(other), finding.claim_of(name)) for other in own):
+                valid.add((finding.id, name))
+    return valid
+
+
+def covers(accepted_claim: str, claim: str) -> bool:
+    """Return whether accepting one symptom of a bug accepts another symptom of it: only if that is milder."""
+    return gravity(claim) < gravity(accepted_claim)
 
 
 def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> dict[str, Accepted]:
@@ -96,13 +106,22 @@ def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> di
     applies to each finding that would have had that ID. A stored broad finding is also accepted by the narrower IDs of
     all the causes that it showed last.
     """
-    stored = {finding.id for finding in findings}
     entries = {}
     for finding in findings:
+        stored = {other.id for other in findings} | _taken(finding, findings)
         for bug_id, names in _accepting_ids(finding, stored, accepted):
             if (name := next((name for name in names if name in accepted), None)) is not None:
                 entries[bug_id] = accepted[name]
     return entries
+
+
+def _taken(finding: Finding, findings: Sequence[Finding]) -> set[str]:
+    """Return the former IDs of the expectations that failed before this one did. All expectations shared those."""
+    if finding.signature.claim != asserted.CLAIM:
+        return set()
+    began = finding.first.time, finding.first.suite
+    older = (other for other in findings if (other.first.time, other.first.suite) < began)
+    return {name for other in older if other.first.suite != finding.first.suite for name in other.former_ids}
 
 
 def _accepting_ids(

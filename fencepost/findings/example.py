@@ -11,7 +11,7 @@ from typing import Any
 
 from checker.history import NEMESIS, Event
 from fencepost.atomic_files import write_text
-from fencepost.findings import history_excerpt
+from fencepost.findings import history_excerpt, own_steps
 from fencepost.findings.finding import Finding, Size
 from fencepost.findings.same_bug import gravity, has_other_diagnosis
 from fencepost.findings.violations import Violation
@@ -21,18 +21,27 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, read
+from fencepost.scenario.writer import dump_repro
 from fencepost.stored_results import finding_of
 from fencepost.vocabulary import plain
 
 #: The subdirectory of a finding that has its first example, once another has replaced that.
 FIRST = "first"
+#: The scenario that found the example, as it was then. With the suffix of a scenario, a suite would run it.
+ORIGIN = "repro.origin"
 
 
 class Example:
-    """A violation in a run, explained."""
+    """A violation in a run, explained. `origin` is the file of the scenario that led to the run."""
 
     def __init__(
-        self, violation: Violation, run: RunFolder, events: Sequence[Event], *, repeatable: bool = False
+        self,
+        violation: Violation,
+        run: RunFolder,
+        events: Sequence[Event],
+        *,
+        repeatable: bool = False,
+        origin: Path | None = None,
     ) -> None:
         self._violation = violation
         self._run = run
@@ -41,6 +50,8 @@ class Example:
         stored = StoredRun(run)
         claim = violation.signature.claim
         found = finding_of(violation.evidence, claim)
+        self._origin = origin
+        self._step = own_steps.last_of(found, events)
         self._told = explanation.explain_finding(claim, found, events, stored.drawing_options, stored.wire)
         ids = [signature.id for signature in (violation.signature, *violation.former[:1])]
         own = (entry for name in ids for entry in bug_entry.read(run.path) if entry.id == name and entry.claim == claim)
@@ -76,6 +87,7 @@ class Example:
             entry=self._entry,
             repeatable=self._repeatable,
             example_marks=self._violation.marks,
+            step=self._step,
             headline=self._told.headline,
             steps=self._told.steps,
             meaning=tuple(self._told.meaning),
@@ -87,7 +99,14 @@ class Example:
     def write(self, target: RunFolder) -> None:
         """Replace the example in a finding's directory. Raises OSError."""
         results = {"claims": {self._violation.signature.claim: {"findings": [self._violation.evidence]}}}
+        try:
+            origin = None if self._origin is None else dump_repro(read(self._origin))
+        except ScenarioError:
+            origin = None
         _keep(self._run, results, self._events, self._told, self._entry, target)
+        (target.path / ORIGIN).unlink(missing_ok=True)
+        if origin is not None:
+            write_text(target.path / ORIGIN, origin)
 
 
 def has_story(folder: RunFolder) -> bool:

@@ -12,7 +12,9 @@ has shown, or has its ID but another mistake. Stored findings are never merged: 
 
 On changed code, another mistake contradicts a finding, and so does a diagnosis that it has never shown. Two bugs that
 appear together can still share a finding. A fix parts them: once a cluster's replay passes, violations that do not
-resemble its example are another bug.
+resemble its example are another bug. So is, on any code, a cluster's more severe violation without the same diagnosis.
+
+A failed `expect` is a demand of its story's author, so it shares a finding with nothing else.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from checker.claims import asserted
 from fencepost.findings import bug_marks, former_ids, same_bug
 from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.findings.finding import Finding, FurtherId, Size
@@ -106,9 +109,10 @@ class Filing:
     def _candidates(self, sighting: Sighting, violation: Violation) -> Iterator[Finding]:
         known = [finding for finding in self.known.values() if finding.id not in self._fixed]
         yield from (finding for finding in known if finding.id_of(violation.signature))
-        yield from (finding for finding in known if _spans(finding, violation))
-        if violation.repeat:
+        yield from (finding for finding in known if _spans(finding, violation) and _fits(finding, sighting, violation))
+        if violation.repeat or violation.signature.claim == asserted.CLAIM:
             return
+        known = [finding for finding in known if finding.signature.claim != asserted.CLAIM]
         # A broad finding is accepted as a whole, so a further ID would be accepted with it.
         narrow = {finding.id: finding for finding in known if not finding.signature.broad}
         of_lock = [finding for finding in narrow.values() if _lock(finding.signature) == sighting.lock]
@@ -128,6 +132,8 @@ class Filing:
         if (stored := self._stored.get(finding.id)) is None or violation.repeat:
             return False
         same_id = stored.id_of(violation.signature) is not None
+        if _is_of_cluster(violation.marks) and _is_graver(violation, stored) and not _spans(stored, violation):
+            return not same_bug.share_a_diagnosis(_marks(stored, same_id=same_id), violation.marks)
         if same_bug.has_other_diagnosis(_marks(stored, same_id=same_id), violation.marks):
             # The bug's symptoms vary, so what its own first build shows is taken to be one of them.
             return not sighting.has_code_of(stored.first)
@@ -142,8 +148,9 @@ class Filing:
     def _add(self, finding: Finding, sighting: Sighting, violation: Violation) -> tuple[str, Violation]:
         if violation.signature.id != finding.id:
             violation = self._distinct(violation)
-        if sighting.is_replay and not finding.id_of(violation.signature):  # a further ID would have to be accepted too
-            violation = replace(violation, signature=finding.signature, repeat=True)
+        if sighting.is_replay and not finding.id_of(violation.signature) and not _is_graver(violation, finding):
+            # A further ID would have to be accepted too.
+            violation = replace(violation, signature=_nearest(finding, violation.signature.claim), repeat=True)
         signature = violation.signature
         news = self._contradicts(finding, sighting, violation)
         if not (finding.id_of(signature) or finding.signature.broad or violation.repeat):
@@ -152,8 +159,9 @@ class Filing:
             further = FurtherId(signature, tuple(dict.fromkeys([*inherited, *violation.former_ids])))
             finding = replace(finding, further=(*finding.further, further))
             if (stored := self._stored.get(finding.id)) is not None:
-                gravest = max(same_bug.gravity(known.claim) for known in stored.signatures)
-                news |= same_bug.gravity(signature.claim) > gravest
+                # To the release that stored an inherited ID, two holders were no worse than a stale token.
+                was_covered = bool(inherited) and same_bug.gravity(stored.signature.claim) > 1
+                news |= _is_graver(violation, stored) and not was_covered
         if news:
             self.news[finding.id].add(finding.id_of(signature) or finding.id)
         if not violation.repeat:
@@ -165,6 +173,24 @@ class Filing:
             self._of_entry[sighting.bug].append(finding.id)
         self.known[finding.id] = finding
         return finding.id, violation
+
+
+def _is_graver(violation: Violation, finding: Finding) -> bool:
+    return same_bug.gravity(violation.signature.claim) > max(map(same_bug.gravity, finding.claims))
+
+
+def _nearest(finding: Finding, claim: str) -> Signature:
+    """Return the finding's signature with this claim, or else its most severe."""
+    signatures = finding.example_signature, *finding.signatures
+    return max(signatures, key=lambda signature: (signature.claim == claim, same_bug.gravity(signature.claim)))
+
+
+def _fits(finding: Finding, sighting: Sighting, violation: Violation) -> bool:
+    """Return whether a violation can be a finding's own. Earlier releases gave all failed expectations one ID."""
+    if asserted.CLAIM not in (finding.signature.claim, violation.signature.claim):
+        return True
+    step = (violation.evidence.get("data") or {}).get("step")
+    return sighting.entry.name in finding.scenarios and finding.own_step == step
 
 
 def _lock(signature: Signature) -> tuple[str, str]:

@@ -1,7 +1,7 @@
 """One finding: when and how often it was seen, and its state.
 
 For each suite run, a finding counts the runs of the scenarios that ever showed it, and how many of them showed it. It
-is resolved once the replay of its example passes on changed code. No number of other clean runs resolves it.
+is resolved once the replay of its example has passed often enough on changed code. No other clean run counts.
 """
 
 from __future__ import annotations
@@ -14,9 +14,12 @@ from typing import Any
 
 import msgspec
 
+from checker.claims import asserted
 from cluster.plurals import counted
 from fencepost import vocabulary
+from fencepost.findings import own_steps
 from fencepost.findings.bug_marks import Mark
+from fencepost.findings.replay_record import Tally
 from fencepost.findings.signature import Signature
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.explanation import Step
@@ -27,6 +30,8 @@ class State(StrEnum):
     ONGOING = "ongoing"
     #: Absent from the last suite run, but not shown to be fixed.
     NOT_SEEN = "not seen"
+    #: Its scenario has been edited, and no longer tests what the bug violates.
+    WITHDRAWN = "no longer checked"
     RESOLVED = "resolved"
     ACCEPTED = "accepted"
 
@@ -58,6 +63,9 @@ class SuiteRunCounts:
     provisional: bool = False
     settings: str = ""
     replayed: bool = False
+    withdrawn: bool = False
+    #: A second digest of the code, if `build` identifies an image by its source.
+    content: str = ""
 
     @property
     def suite_name(self) -> str:
@@ -131,6 +139,9 @@ class Finding:
     repeatable: bool = False
     #: Those of the `marks` that the example shows.
     example_marks: tuple[Mark, ...] = ()
+    #: The step at which the example showed the bug, if it is a story.
+    step: str = ""
+    record: tuple[Tally, ...] = ()
 
     @property
     def id(self) -> str:
@@ -143,6 +154,27 @@ class Finding:
     @property
     def claims(self) -> set[str]:
         return {signature.claim for signature in self.signatures}
+
+    @property
+    def example_signature(self) -> Signature:
+        """The signature that the example shows, and so its replay. The example may have had further faults."""
+        if (entry := self.entry) is None:
+            return self.signature
+        return min(self.signatures, key=lambda signature: (signature.id != entry.id, signature.claim != entry.claim))
+
+    @property
+    def own_step(self) -> str:
+        is_expectation = self.example_signature.claim == asserted.CLAIM
+        return self.step or (own_steps.named_in(self.headline) if is_expectation else "")
+
+    @property
+    def runs_per_sighting(self) -> int:
+        """How many runs of its scenarios it took to show it once, until it was last seen."""
+        nights = self.nights[: len(self.nights) - len(self._since)]
+        return max(1, round(sum(night.runs for night in nights) / max(1, sum(night.seen for night in nights))))
+
+    def claim_of(self, bug_id: str) -> str:
+        return next((signature for signature in self.signatures if signature.id == bug_id), self.signature).claim
 
     def id_of(self, signature: Signature) -> str | None:
         """Return the one of the finding's bug IDs that covers a signature, if any."""
@@ -192,17 +224,24 @@ class Finding:
         return any(night.fixed for night in self._since)
 
     @property
+    def is_closed(self) -> bool:
+        """Whether it is fixed or no longer checked, so that its return is news."""
+        return self.gone or any(night.withdrawn for night in self._since[:1])
+
+    @property
     def state(self) -> State:
         """The state after the last suite run, ignoring whether the finding has been accepted."""
+        if self.gone:
+            return State.RESOLVED
         if not self.nights[-1].seen:
-            return State.RESOLVED if self.gone else State.NOT_SEEN
+            return State.WITHDRAWN if self.nights[-1].withdrawn else State.NOT_SEEN
         return State.NEW if self.appeared or self.nights[-1].news else State.ONGOING
 
     @property
     def appeared(self) -> bool:
-        """Whether the finding was unknown, or resolved, before the last suite run."""
+        """Whether the finding was unknown, or closed, before the last suite run."""
         earlier = self.nights[:-1]
-        return not any(night.seen for night in earlier) or replace(self, nights=earlier).gone
+        return not any(night.seen for night in earlier) or replace(self, nights=earlier).is_closed
 
     def to_dict(self) -> dict[str, Any]:
         return {"id": self.id, "state": str(self.state), **asdict(self)}

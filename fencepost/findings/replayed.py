@@ -16,9 +16,11 @@ class Replayed:
     reproduced: bool = False
     passed: bool = False
     reason: str = ""
+    #: Whether the scenario no longer tests what the bug violates.
+    withdrawn: bool = False
+    #: Whether any run that shows the bug is a better example: this one is outdated, or may be unable to show it.
+    is_unfit: bool = False
 
     def fixes(self, finding: Finding) -> bool:
         """Return whether the replay passed on code that has never shown the bug."""
-        if not self.passed or self.run is None:
-            return False
-        return not any(night.seen and self.run.has_code_of(night) for night in finding.nights)
+        return self.passed and self.run is not None and not self.run.has_code_that_showed(finding)

@@ -7,7 +7,7 @@ twice, and merging too much hides a bug behind another. How much can be compared
 - Across runs, only bug IDs and marks (`bug_marks`) outlast a change of seed or code. See `across_runs` and `rules_out`.
 - A search must sort a violation at once, and has only a key for it. See `key_in_search` and `key_of_entry`.
 
-Grouping never changes an ID, and accepting one ID never accepts another. The IDs of earlier releases are not a matter
+Grouping never changes an ID, and an accepted ID covers only milder ones. The IDs of earlier releases are not a matter
 of evidence, and have their frozen rules in `former_ids`.
 """
 
@@ -372,12 +372,14 @@ def in_a_replay(known: BugEntry, violated: Collection[str], entries: Collection[
 
 
 def gravity(claim: str) -> int:
-    """Return 2 if the lock itself is unsafe, 1 if only an answer to its holder is, and otherwise 0.
+    """Return 3 for too many holders, 2 if the lock is otherwise unsafe, 1 if only an answer is, and otherwise 0.
 
     A known bug never covers a graver symptom of itself.
     """
     if not is_safety(claim):
         return 0
+    if claim in EXCLUSION:
+        return 3
     return 1 if claim in OF_ONE_CALL else 2
 
 

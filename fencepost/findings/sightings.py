@@ -15,7 +15,7 @@ from checker.claims import log_messages
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.history import Event, History, HistoryError, read
 from checker.severity import is_safety, proves_itself, worst_first
-from cluster.code_identity import build_digests
+from cluster.code_identity import build_digests, without_aliases
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document
 from fencepost.diagnosis.clusters import diagnose
@@ -90,23 +90,30 @@ class Sighting:
 
     @cached_property
     def settings(self) -> str:
-        """A digest of what can fix a bug without changing `build`, such as a container's mounts and environment."""
-        run = self.run
-        commit = commit_of(run) if containers.mounts_unknown_code(run) else None
-        packages = sorted((run.section("library").get("packages") or {}).items())
-        mutant = None
-        with contextlib.suppress(scenarios.ScenarioError):
-            mutant = scenarios.read(run.repro).mutant
-        parts = containers.settings(run), commit, packages, mutant
-        return hashlib.sha256(repr(parts).encode()).hexdigest()[:12]
+        return _settings(self.run)
+
+    @cached_property
+    def _builds(self) -> set[str]:
+        return {self.build, *build_digests(self.run.components())}
+
+    @property
+    def content(self) -> str:
+        """Like `build`, but by the layers of its images: two commits can build the same one."""
+        digest = build_digests(self.run.components())
+        return "" if digest[2] == digest[0] else digest[2]
+
+    def has_code_that_showed(self, finding: Finding) -> bool:
+        if any(tally.has_bug and tally.code == (self.build, self.settings) for tally in finding.record):
+            return True
+        return any(night.seen and self.has_code_of(night) for night in finding.nights)
 
     def has_code_of(self, night: SuiteRunCounts) -> bool:
         """Return whether this run tested what an earlier suite run did."""
         if night.settings:
-            return (night.build, night.settings) == (self.build, self.settings)
+            return night.settings == self.settings and not self._builds.isdisjoint([night.build, night.content])
         # Earlier releases stored no settings, and the oldest no build either.
         release, revision, _ = accepted.newest([self.run])
-        builds = build_digests(self.run.components())
+        builds = self._builds
         same_build = night.build in builds if night.build else (night.version, night.revision) == (release, revision)
         return same_build and night.commit in ("", commit_of(self.run))
 
@@ -191,10 +198,32 @@ class Sighting:
         if self.entry.file == (stored := RunFolder(self.entry.file.parent)).repro:
             with contextlib.suppress(KeyError, TypeError, ValueError):
                 finding = Finding.parse(document(stored.path / "finding.json"))
-                signature = next((one for one in finding.signatures if one.id == finding.shown.id), finding.signature)
+                signature = finding.example_signature
                 if signature.kind in TEST_KINDS and (signature.system, signature.library) == self.lock:
                     return signature
         return None
+
+
+def have_same_code(first: RunFolder, second: RunFolder) -> bool:
+    """Return whether two runs are known to have tested the same code with the same settings."""
+
+    def setup(run: RunFolder) -> tuple[object, ...]:
+        servers = [part.release for part in without_aliases(run.components()) if part.kind == "server"]
+        return _settings(run), servers, run.section("library").get("promises")
+
+    old, new = first.components(), second.components()
+    return bool(old) and not set(build_digests(old)).isdisjoint(build_digests(new)) and setup(first) == setup(second)
+
+
+def _settings(run: RunFolder) -> str:
+    """Return a digest of what can fix a bug without changing the build, such as a container's environment."""
+    commit = commit_of(run) if containers.mounts_unknown_code(run) else None
+    packages = sorted((run.section("library").get("packages") or {}).items())
+    mutant = None
+    with contextlib.suppress(scenarios.ScenarioError):
+        mutant = scenarios.read(run.repro).mutant
+    parts = containers.settings(run), commit, packages, mutant
+    return hashlib.sha256(repr(parts).encode()).hexdigest()[:12]
 
 
 def commit_of(run: RunFolder) -> str | None:

@@ -6,6 +6,7 @@ findings/f7c1e02a/finding.json    bug IDs, entry, counts per suite run, state
                   history.jsonl   the part of its history that shows the violation
                   issue.md        the text for an issue tracker
                   repro.yaml, versions.json, requirements.txt, code/, nodes/*/*.log    copied from its run
+                  repro.origin    the scenario that found it, to tell what has been edited since
                   first/          the first example, if a later suite run has replaced it
 
 A suite run files each bug at once, with *provisional* counts, and all of them again at its end. Provisional counts that
@@ -27,12 +28,14 @@ from typing import NamedTuple
 from checker.history import Event
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document, write_json, write_text
-from fencepost.findings import accepted
-from fencepost.findings.example import Example, keep_first
+from fencepost.findings import accepted, replay_record
+from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
 from fencepost.findings.finding import Finding, State, SuiteRunCounts
+from fencepost.findings.replay_record import Tally
 from fencepost.findings.replayed import Replayed
-from fencepost.findings.sightings import Sighting, commit_of
+from fencepost.findings.same_bug import gravity
+from fencepost.findings.sightings import REPLAY, Sighting, commit_of
 from fencepost.findings.signature import Signature
 from fencepost.findings.violations import Violation
 from fencepost.report.bug_entry import escaped
@@ -66,8 +69,8 @@ class Update:
     news: dict[str, set[str]] = field(default_factory=dict)
     #: By bug ID: the IDs under which earlier releases would have counted its violations.
     once_part_of: dict[str, set[str]] = field(default_factory=dict)
-    #: The IDs of the findings that only their replay or an unfinished run has shown.
-    recovered: list[str] = field(default_factory=list)
+    #: By finding: the bug IDs that only its replay or an unfinished run has shown.
+    recovered: dict[str, list[str]] = field(default_factory=dict)
 
     @contextlib.contextmanager
     def writing(self, folder: Path) -> Iterator[None]:
@@ -92,6 +95,13 @@ def save(folder: Path, finding: Finding) -> None:
     write_text(folder / finding.id / "finding.md", page(finding))
 
 
+def add_tally(folder: Path, name: str, tally: Tally) -> None:
+    """Add the runs of a replay to a stored finding's record. Raises OSError."""
+    with _locked(folder, create=False):
+        finding = Finding.parse(document(folder / name / "finding.json"))
+        save(folder, replace(finding, record=replay_record.added(finding.record, tally)))
+
+
 def update(
     folder: Path,
     entries: Sequence[Entry],
@@ -100,19 +110,22 @@ def update(
     *,
     announce: bool = False,
     provisional: bool = False,
+    whole: bool = False,
     replays: Mapping[str, Replayed] | None = None,
 ) -> Update:
     """Update the stored findings with a suite run's results: those that occurred, and those that did not recur.
 
     If the suite run `suite` was resumed, its earlier counts are replaced. `announce` marks new findings for `--on-new`.
-    A `provisional` update has only some of the suite run's entries, so it records only what they show. `replays` are
-    by finding.
+    A `provisional` update has only some of the suite run's entries, so it records only what they show. If it has the
+    `whole` suite run, it groups the bugs and chooses their examples as the final one will. `replays` are by finding.
     """
     sightings = [Sighting(place, entry, RunFolder(entry.folder)) for place, entry in enumerate(entries) if entry.folder]
     seen = [(sighting, violation) for sighting in sightings for violation in sighting.violations()]
     stamp = SuiteRunCounts(time, 0, 0, suite=suite, provisional=provisional)
     with _locked(folder, create=bool(seen)):
-        return _Night(folder, sightings, replays or {}, stamp).update(seen, announce=announce)
+        return _Night(folder, sightings, replays or {}, stamp, whole=whole or not provisional).update(
+            seen, announce=announce
+        )
 
 
 @contextlib.contextmanager
@@ -135,8 +148,15 @@ class _Night:
     """One update of the findings. `stamp` has the fields that the counts of all findings share."""
 
     def __init__(
-        self, folder: Path, sightings: Sequence[Sighting], replays: Mapping[str, Replayed], stamp: SuiteRunCounts
+        self,
+        folder: Path,
+        sightings: Sequence[Sighting],
+        replays: Mapping[str, Replayed],
+        stamp: SuiteRunCounts,
+        *,
+        whole: bool,
     ) -> None:
+        self._whole = whole
         self._folder = folder
         self._sightings = sightings
         self._replays = defaultdict(Replayed, replays)
@@ -152,6 +172,8 @@ class _Night:
             for night in self._replaced(name):
                 if night.news:
                     result.news.setdefault(name, set()).update(night.news)
+        for name in drafts & result.known.keys():
+            result.known[name] = replace(result.known[name], record=self._stored[name].record)
         self._keep_examples(result, filed)
         for name, finding in result.known.items():
             changed, causes = _with_causes(finding, [violation for _, violation in filed.get(name, ())])
@@ -192,7 +214,10 @@ class _Night:
         stamp = self._stamp
         is_draft = all(night.provisional and night.suite == stamp.suite for night in self._stored[finding.id].nights)
         shown = (violation.signature for _, violation in seen if not violation.repeat)
-        return is_draft and not stamp.provisional and any(map(finding.id_of, shown))
+        # After a resume, the runs may have only a milder symptom.
+        worst = max(map(gravity, finding.claims))
+        again = (signature for signature in shown if gravity(signature.claim) >= worst)
+        return is_draft and self._whole and any(map(finding.id_of, again))
 
     def _counts(self, finding: Finding, seen: Sequence[Seen], result: Update) -> SuiteRunCounts | None:
         """Return the finding's counts in this suite run; None if the suite run says nothing about it."""
@@ -202,25 +227,46 @@ class _Night:
         if stamp.provisional and not is_shown:
             return None
         others = [sighting for sighting in self._sightings if sighting.ran_scenario_of(finding)]
-        is_of_suite = bool(others or replay.run or replay.reason)
+        is_of_suite = bool(seen or others or replay.run or replay.reason)
         earlier = self._unreported(finding.id)
-        if not seen and earlier is not None and (is_of_suite or earlier.suite_name == stamp.suite_name):
-            result.recovered.append(finding.id)
-            return replace(earlier, provisional=stamp.provisional and earlier.provisional)
-        if not seen and not is_of_suite:
+        if not is_of_suite and (earlier is None or earlier.suite_name != stamp.suite_name):
             return None
-        if is_shown and not seen:
-            result.recovered.append(finding.id)
-        is_fixed = not is_shown and replay.fixes(self._stored[finding.id])
-        counts = replace(_counts(finding, seen, others, replay), fixed=is_fixed)
+        counts = _counts(finding, seen, others, replay)
+        if unshown := self._unshown_ids(finding, counts.ids, result):
+            result.recovered[finding.id] = unshown
+        ids = (*counts.ids, *unshown)
+        if not seen and earlier is not None:
+            return replace(earlier, ids=ids, provisional=stamp.provisional and earlier.provisional)
+        if not is_shown:
+            counts = replace(counts, fixed=replay.fixes(self._stored[finding.id]), withdrawn=replay.withdrawn)
+        # Until a killed run's bug is reported, its counts keep that run's name: they are no draft of this one.
+        suite = earlier.suite if stamp.provisional and earlier is not None else stamp.suite
         news = tuple(sorted(result.news.get(finding.id, ())))
-        return replace(counts, time=stamp.time, suite=stamp.suite, provisional=stamp.provisional, news=news)
+        return replace(counts, time=stamp.time, suite=suite, provisional=stamp.provisional, news=news, ids=ids)
+
+    def _unshown_ids(self, finding: Finding, shown: Sequence[str], result: Update) -> list[str]:
+        """Return the bug IDs that the finding's replay or an unfinished run has shown, and no entry has."""
+        ids: list[str] = []
+        if self._replays[finding.id].reproduced and finding.id in self._stored:
+            ids.append(finding.id_of(self._stored[finding.id].example_signature) or finding.id)
+        if (earlier := self._unreported(finding.id)) is not None:
+            # A whole test may rename or regroup what it has filed early, but that never makes a bug milder.
+            is_own = self._whole and earlier.suite == self._stamp.suite and bool(shown)
+            worst = max(gravity(finding.claim_of(name)) for name in shown) if is_own else -1
+            filed = {other.bug_id for of_run in result.shown.values() for other in of_run if is_own}
+            known = (name for name in earlier.ids or (finding.id,) if name not in filed)
+            ids += (name for name in known if gravity(finding.claim_of(name)) > worst)
+        renamed = {name for other in finding.further if other.signature.id in shown for name in other.former_ids}
+        return [name for name in dict.fromkeys(ids) if name not in {*shown, *renamed}]
 
     def _with_night(self, finding: Finding, counts: SuiteRunCounts, seen: Sequence[Seen], *, announce: bool) -> Finding:
         names = {*finding.scenarios, *(sighting.entry.name for sighting, _ in seen)}
         was_reported = any(night.seen and not night.provisional for night in self._replaced(finding.id))
         counts = replace(counts, provisional=counts.provisional and not was_reported)
         finding = replace(finding, nights=(*finding.nights, counts), scenarios=tuple(sorted(names)))
+        if seen:
+            sighted = Tally(counts.build, counts.settings, has_bug=True)
+            finding = replace(finding, record=replay_record.added(finding.record, sighted))
         if announce and finding.state is State.NEW and not was_reported:
             return replace(finding, unannounced=True)
         return finding
@@ -228,7 +274,7 @@ class _Night:
     def _keep_examples(self, result: Update, filed: dict[str, list[Seen]]) -> None:
         """Give each finding the best of the examples that it has and is offered. Each history is read once."""
         offers = _offers(result, filed)
-        if self._stamp.provisional:  # the final filing chooses among a known bug's examples
+        if not self._whole:  # the final filing chooses among a known bug's examples
             wanting = {name for name, finding in result.known.items() if not finding.scenarios or name in result.news}
             offers = {(place, name): offer for (place, name), offer in offers.items() if name in wanting}
         current: set[str] = set()
@@ -236,7 +282,7 @@ class _Night:
             keys = list(grouped)
             events = offers[keys[0]][0].events()
             for place, name in keys:
-                example = _example(*offers[place, name], events)
+                example = _example(*offers[place, name], events, self._folder)
                 finding = result.known[name]
                 target = RunFolder(self._folder / name)
                 with result.writing(self._folder):
@@ -255,15 +301,16 @@ class _Night:
         replay = self._replays[finding.id]
         if not finding.scenarios or not stored.versions.exists():
             return True
-        return not replay.reproduced and (replay.run is not None or finding.gone)
+        return replay.is_unfit or replay.passed or (finding.gone and not replay.reproduced)
 
 
-def _example(sighting: Sighting, violation: Violation, events: Sequence[Event]) -> Example:
+def _example(sighting: Sighting, violation: Violation, events: Sequence[Event], findings: Path) -> Example:
+    origin = findings / sighting.entry.run[REPLAY] / ORIGIN if sighting.is_replay else sighting.run.scenario
     if (story := sighting.story_of(violation)) is not None:
         sighting, violation = story
         events = sighting.events()
     repeatable = sighting.failure is not None and sighting.failure.repeatable
-    return Example(violation, sighting.run, events, repeatable=repeatable)
+    return Example(violation, sighting.run, events, repeatable=repeatable, origin=None if sighting.failure else origin)
 
 
 def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], replay: Replayed) -> SuiteRunCounts:
@@ -275,7 +322,8 @@ def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], 
     replayed = [] if replay.run is None else [replay.run]
     # A replay counts as a run only where it decides, since the rate is that of the suite's own runs.
     if replay.reproduced and not seen:
-        showing, ids, causes = replayed, finding.last_seen.ids, finding.last_seen.causes
+        showing = replayed
+        causes = next((night.causes for night in reversed(finding.nights) if night.seen), ())
     elif replay.passed and not seen:
         able = able or replayed
     trials = {sighting.trial for sighting in showing}
@@ -286,7 +334,9 @@ def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], 
     release, revision, server = accepted.newest([witness.run for witness in witnesses])
     counts = replace(counts, version=release, revision=revision, server=server)
     first = witnesses[0]
-    return replace(counts, build=first.build, settings=first.settings, commit=commit_of(first.run) or "")
+    return replace(
+        counts, build=first.build, content=first.content, settings=first.settings, commit=commit_of(first.run) or ""
+    )
 
 
 def has_example_of(violation: Violation, known: Iterable[Finding]) -> bool:
@@ -302,6 +352,8 @@ def page(finding: Finding) -> str:
     )
     seen, runs = sum(night.seen for night in finding.nights), sum(night.runs for night in finding.nights)
     also = f"\n- also violates: {escaped(', '.join(finding.also))}" if finding.also else ""
+    failures, chances = sum(tally.failures for tally in finding.record), sum(tally.chances for tally in finding.record)
+    replayed = f"\n- reproduced in {failures} of {chances} runs of its replay" if chances else ""
     entry = finding.on_page
     story = f"![What happened](picture.svg)\n\n{bug_report.steps(finding.steps)}\n\n" if finding.needs_steps else ""
     return f"""# {escaped(entry.title)}
@@ -314,7 +366,7 @@ def page(finding: Finding) -> str:
 - bug IDs: {", ".join(finding.latest_ids)}{also}
 - first seen {first}
 - last seen {last}
-- seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}
+- seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}{replayed}
 
 {bug_report.logs(finding.logs)}"""
 

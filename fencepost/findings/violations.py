@@ -16,11 +16,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from checker.claims import log_messages
+from checker.claims import asserted, log_messages
 from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
-from fencepost.findings import former_ids
+from fencepost.findings import former_ids, own_steps
 from fencepost.findings.bug_marks import Mark, of_log_message
 from fencepost.findings.signature import NO_FAULT, Signature
 from fencepost.report import explanation
@@ -77,6 +77,9 @@ def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, lib
         signature = replace(own, situation=_situation(own, evidence, timeline), call=call, request=request)
         former, run = former_ids.of_violation(own, whole_run)
         former = (*former, *former_ids.with_masked_names([signature]))
+        if claim == asserted.CLAIM:  # one expectation is one bug, under any faults
+            former = (signature, *former)
+            signature = replace(own, faults=(), situation=_expectation(results, evidence))
         follows = next((one.signature.claim for one in found if _explains(one, claim, evidence)), None)
         found.append(Violation(signature, former, evidence, follows is not None, follows, run))
     faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}
@@ -85,6 +88,11 @@ def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, lib
         return signature not in faultless and replace(signature, faults=(), situation=NO_FAULT) in faultless
 
     return [replace(one, repeat=True) if needs_no_fault(one.signature) else one for one in found]
+
+
+def _expectation(results: Mapping[str, Any], evidence: Mapping[str, Any]) -> str:
+    step = own_steps.phrase(str((evidence.get("data") or {}).get("step")))
+    return f"{step} of {(results.get('run') or {}).get('scenario', 'a story')}"
 
 
 def _explains(earlier: Violation, claim: str, evidence: Mapping[str, Any]) -> bool:

@@ -29,6 +29,7 @@ from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.scenario import ScenarioError, read
+from fencepost.store import scratch
 from fencepost.store.index import Run
 from fencepost.store.layout import STAMP
 from fencepost.suites import journal
@@ -42,7 +43,7 @@ class Selection:
     """What to delete from a store, and which old runs have to stay."""
 
     runs: list[Run] = field(default_factory=list)
-    #: Directories of `fencepost try`, suite journals, and the cases without a violation in an old test that stays.
+    #: Directories of `fencepost try`, scratch directories, journals, and the passed cases of an old test that stays.
     others: list[Path] = field(default_factory=list)
     #: Old runs with a violation that no stored finding has.
     unfiled: list[Run] = field(default_factory=list)
@@ -76,6 +77,7 @@ def select(store: Path, runs: Sequence[Run], findings: Path, keep: int, age: tim
         cases = StoredRun(RunFolder(store / run.folder)).cases
         selection.others += [case.folder.path for case in cases if not case.violated]
     selection.others += _trials(store, {store / run.folder for run in runs}, now - age)
+    selection.others += (folder for folder in scratch.folders(store) if _is_abandoned(folder, now - age))
     selection.others += _journals(store, keep, now - age)
     return selection
 
@@ -163,6 +165,18 @@ def _trials(store: Path, runs: set[Path], before: datetime) -> Iterator[Path]:
     for path in sorted(store.glob("try-*/*/")):
         if path not in runs and _began(path.name) < before and StoredRun(RunFolder(path)).state is not RunState.RUNNING:
             yield path
+
+
+def _is_abandoned(folder: Path, before: datetime) -> bool:
+    """Return whether an old scratch directory belongs to no living process, and has nothing for `fencepost heal`."""
+    try:
+        runs = [RunFolder(path) for path in folder.glob("*/*/") if not path.parent.is_symlink()]
+        if any(path.stat().st_mtime >= before.timestamp() for path in (folder, *(run.path for run in runs))):
+            return False
+    except OSError:  # its owner has just removed it
+        return False
+    in_use = any(StoredRun(run).state is RunState.RUNNING for run in (*runs, RunFolder(folder.parent)))
+    return not in_use and not _has_leftovers(RunFolder(folder))
 
 
 def _journals(store: Path, keep: int, before: datetime) -> Iterator[Path]:

@@ -2,20 +2,21 @@
 
 1. One run that shows the bug reproduces it.
 2. A clean run is evidence only if the bug's situation occurred. Any other run is repeated, within a limit.
-3. The bug is not reproduced after so many clean runs that, at the report's own rate, one of them would have shown it
-   with a probability of `CONFIDENCE`. A number of runs that the user gives replaces that number.
+3. The bug is not reproduced after as many clean runs as `fencepost.evidence` asks for.
 4. If it is not known which node had which role, runs take turns with the assignments, and each must have had its turn.
+5. A number of runs that the user gives replaces rule 3, and rule 4 if it is too small for that.
+6. Clean runs prove nothing if the replay has never failed, or if they ran on the very code that showed the bug.
 """
 
 from __future__ import annotations
 
-import math
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
 from cluster import places
 from cluster.plurals import counted
+from fencepost.evidence import Evidence
 from fencepost.exits import Exit, worst
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report.bug_entry import BugEntry
@@ -24,9 +25,10 @@ from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import Scenario
 from fencepost.scenario.reproduces import Reproduces
 
-CONFIDENCE = 0.95
-#: A rarer bug needs a better scenario, not more runs.
+#: The most clean runs of one replay. A rarer bug needs a better scenario, or several suite runs.
 RUNS_MAX = 100
+NEVER_FAILED = "this replay has never shown the bug"
+SAME_CODE = "this code has shown the bug"
 
 
 class Result(StrEnum):
@@ -41,11 +43,8 @@ def varies(scenario: Scenario) -> bool:
     return scenario.test is None and places.loop_factory(scenario.place) is None
 
 
-def clean_runs_needed(bug: Reproduces, assignments: int = 1) -> int:
-    """Return after how many clean runs the bug is not reproduced. This may exceed `RUNS_MAX`."""
-    # A small sample must not overestimate the rate. If no replay showed the bug, the original run still did.
-    rate = bug.seen / (bug.runs + 1) if bug.seen else 1 / max(bug.runs + 2, assignments)
-    return max(assignments, math.ceil(math.log(1 - CONFIDENCE) / math.log(1 - rate)))
+def is_search(scenario: Scenario) -> bool:
+    return scenario.test is not None and scenario.test.search is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +64,10 @@ class Replay:
     conclusion: str = ""
     #: In how many ways the nodes can have the roles, if the report does not say which is the right one.
     situations: int = 1
+    #: What was known before these runs; None if one run decides.
+    evidence: Evidence | None = None
+    #: Why no number of clean runs would show that the bug is gone.
+    doubt: str = ""
 
     @property
     def outcomes(self) -> tuple[Outcome, ...]:
@@ -110,7 +113,9 @@ class Replay:
             return True
         if self.times is not None:
             return len(self.trials) >= self.times
-        if self.result is not Result.DID_NOT_HAPPEN or any(outcome.failure for outcome in self.outcomes):
+        if self.seen or self._is_enough or self.clean >= RUNS_MAX:
+            return True
+        if any(outcome.failure for outcome in self.outcomes):
             return True
         return len(self.trials) >= self.tries * min(self.clean + 1, self.needed) + self.situations - 1
 
@@ -118,8 +123,13 @@ class Replay:
     def result(self) -> Result:
         if self.seen:
             return Result.REPRODUCED
-        is_enough = self.clean >= self.needed and not self._untried and len(self.trials) >= (self.times or 0)
-        return Result.NOT_REPRODUCED if is_enough else Result.DID_NOT_HAPPEN
+        return Result.NOT_REPRODUCED if self._is_enough and not self.doubt else Result.DID_NOT_HAPPEN
+
+    @property
+    def _is_enough(self) -> bool:
+        if self.clean < self.needed or len(self.trials) < (self.times or 0):
+            return False
+        return not self.untried or (self.times is not None and self.times < self.situations)
 
     @property
     def exit(self) -> Exit:
@@ -141,11 +151,11 @@ class Replay:
     def describe(self) -> str:
         """Return the verdict and its reason, in one line."""
         verdict = {Exit.VALID: "VALID", Exit.VIOLATED: "INVALID"}.get(self.exit, "UNKNOWN")
-        parts = [self._reason()]
+        parts = [self.reason]
         if other := self._count(Shown.OTHER_BUG):
             parts.append(f"{counted(other, 'run')} showed another bug")
-        elif self.result is Result.NOT_REPRODUCED and self.bug is not None and self.bug.runs:
-            parts.append(f"it showed in {self.bug.seen} of {self.bug.runs} before")
+        elif self.result is Result.NOT_REPRODUCED and self.evidence is not None and self.evidence.chances > 1:
+            parts.append(f"it showed in {self.evidence.failures} of {self.evidence.chances} before")
         if self.stopped is not None:
             parts.append(f"no further run could start: {self.stopped[1]}")
         return self.conclusion or f"{verdict}: {'; '.join(parts)}"
@@ -161,7 +171,7 @@ class Replay:
         }
 
     @property
-    def _untried(self) -> int:
+    def untried(self) -> int:
         """The number of situations without a clean run. A story says by its `needs` whether one was the wrong one."""
         judged = (
             trial
@@ -170,21 +180,28 @@ class Replay:
         )
         return self.situations - len({trial.situation for trial in judged} - {None})
 
-    def _reason(self) -> str:
+    @property
+    def reason(self) -> str:
+        earlier = 0 if self.evidence is None else self.evidence.clean
+        clean = counted(earlier + self.clean, "run")
         if self.seen and self.times is None:
             return f"reproduced in run {len(self.trials)}"
         if self.seen:
             return f"reproduced in {self.seen} of {counted(len(self.trials), 'run')}"
         if self.result is Result.NOT_REPRODUCED:
-            return f"not reproduced in {counted(self.clean, 'run')}"
+            return f"not reproduced in {clean}"
+        if self.clean and self.doubt:
+            return f"not seen in {clean}, but {self.doubt}"
         reasons = [trial.reason for trial in self.trials if trial.reason]
-        if reasons:
+        if reasons and not (self.trials[-1].is_clean and self.times is None):
             return reasons[-1]
-        if self._untried:
-            return (
-                f"the report names nodes, not roles, and {self._untried} of {self.situations} assignments did not run"
-            )
-        return f"{counted(self.clean, 'clean run')}, but a verdict needs {max(self.needed, self.times or 0)}"
+        if self.untried:
+            return self.untried_assignments
+        return f"not seen in {clean}, but a verdict needs {earlier + max(self.needed, self.times or 0)}"
+
+    @property
+    def untried_assignments(self) -> str:
+        return f"the report names nodes, not roles, and {self.untried} of {self.situations} assignments did not run"
 
     def _count(self, shown: Shown) -> int:
         return sum(trial.shown is shown for trial in self.trials)

@@ -10,9 +10,10 @@ from pathlib import Path
 
 from rich.console import Console
 
+from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
-from fencepost.replays import assignments
-from fencepost.replays.decision import RUNS_MAX, Replay, clean_runs_needed, varies
+from fencepost.replays import assignments, reports
+from fencepost.replays.decision import NEVER_FAILED, SAME_CODE, Replay, is_search, varies
 from fencepost.replays.terminal import Display
 from fencepost.replays.trial import Shown, Trial, judge
 from fencepost.runs import runner
@@ -39,15 +40,20 @@ def replay(
     display: Display | None = None,
     run: Callable[..., Outcome] = runner.run,
     once: bool = False,
+    evidence: Evidence | None = None,
+    risk: Risk = Risk.ONCE,
 ) -> Replay:
     """Run the scenario until there is a result, or else `times` times. Raises UserError if no run can start.
 
     No run but the first starts after `until`, on the clock `time.monotonic`. `run` is called as `runner.run` is.
-    With `once`, one clean run of each assignment is enough.
+    With `once`, one clean run of each assignment is enough. `evidence` replaces what the report says about its rate.
     """
     display = display or Display(Console(quiet=True))
     choices = assignments.Assignments((scenario,)) if bug is None else assignments.of(scenario)
-    state = _planned(scenario, bug, times, choices)
+    state = Replay(bug, times or 1, len(choices.scenarios), times, situations=choices.count)
+    if bug is not None:
+        known = evidence or replace(reports.evidence(scenario, bug, trusting=True), clean=0)
+        state = _planned(state, scenario, known, risk)
     if once:
         state = replace(state, needed=min(state.needed, len(choices.scenarios)))
     turn = 0
@@ -68,18 +74,24 @@ def replay(
             return replace(state, stopped=(Exit.HARNESS, str(problem)) if is_error else (Exit.UNKNOWN, "interrupted"))
         trial = replace(judge(outcome, bug or Reproduces()), situation=choices.situation(turn, outcome.folder))
         state = replace(state, trials=(*state.trials, trial))
+        if trial.is_clean and state.clean == 1 and reports.showed_on_code_of(scenario, outcome.folder):
+            state = replace(state, doubt=state.doubt or SAME_CODE)
         if not state.seen:
             turn = (turn + 1) % len(choices.scenarios)
         display.ran(state)
     return state
 
 
-def _planned(scenario: Scenario, bug: Reproduces | None, times: int | None, choices: assignments.Assignments) -> Replay:
-    turns = len(choices.scenarios)
-    if bug is None or not varies(scenario):
-        return Replay(bug, times or 1, turns, times, situations=choices.count)
-    needed = min(clean_runs_needed(bug, turns), times or RUNS_MAX)
-    return Replay(bug, needed, TRIES if scenario.nodes > 1 else 2, times, situations=choices.count)
+def _planned(exact: Replay, scenario: Scenario, evidence: Evidence, risk: Risk) -> Replay:
+    """Return the plan for a known bug. `exact` is the one for a scenario that needs one run of each assignment."""
+    left = evidence.runs_left(risk)
+    state = replace(exact, doubt=NEVER_FAILED if left is None else "")
+    # A search is long enough for a question that is asked once.
+    if not varies(scenario) and not (is_search(scenario) and risk is not Risk.ONCE):
+        return state
+    needed = max(exact.tries, SAMPLE if left is None else left)
+    tries = TRIES if scenario.nodes > 1 else 2
+    return replace(state, needed=min(needed, exact.times or needed), tries=tries, evidence=evidence)
 
 
 def _stop_at(scenario: Scenario, state: Replay) -> tuple[str, ...]:

@@ -1,12 +1,18 @@
-"""Finds out which bug a scenario file is about. Earlier releases recorded that only in the files beside it."""
+"""Finds out which bug a scenario file is about, and how often it has shown it, also from the files beside it."""
 
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
+from checker.claims import asserted
 from fencepost.atomic_files import document
+from fencepost.evidence import Evidence
+from fencepost.findings import replay_record, sightings
 from fencepost.findings.finding import Finding
-from fencepost.report import bug_entry
+from fencepost.findings.signature import TEST_KINDS
+from fencepost.replays.decision import is_search, varies
+from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.repro_file import bug_of, is_about
@@ -24,10 +30,61 @@ def wanted(scenario: Scenario, entry: BugEntry | None = None) -> Reproduces | No
     if entry is not None and (bug is None or not is_about(bug, entry)):
         bug = bug_of(entry)
     bug = bug or _implied(scenario)
-    if bug is not None and bug.runs:
+    finding = _finding_beside(scenario)
+    if finding is not None:
+        return replace(bug or Reproduces(), step=finding.own_step)
+    if bug is None or bug.step or asserted.CLAIM not in bug.checks or (folder := directory_of(scenario)) is None:
         return bug
-    rate = _rate_of_finding(scenario)
-    return bug if rate is None else (bug or Reproduces()).with_rate(*rate)
+    failed = explanation.first_violation(document(folder.results), asserted.CLAIM) if folder.results.exists() else None
+    return bug if failed is None else replace(bug, step=str(failed[1]["data"].get("step") or ""))
+
+
+def evidence(scenario: Scenario, bug: Reproduces, *, trusting: bool = False) -> Evidence:
+    """Return how often a report's file has shown its bug, and the clean runs that suites have had since.
+
+    The run that found the bug counts if it was a run of this file. With `trusting`, it also counts for a file that
+    only imitates it, until that file has been tried.
+    """
+    finding = _finding_beside(scenario)
+    record = () if finding is None else finding.record
+    story = replay_record.story_id(scenario)
+    replayed = replay_record.evidence(record, story, Evidence(bug.seen, bug.runs))
+    if bug.runs or _needs_used_cluster(scenario, finding):
+        return replayed
+    if _is_imitation(scenario) and (replayed.chances or not trusting):
+        return replayed
+    runs = 1 if finding is None or replayed.failures else finding.runs_per_sighting
+    return replay_record.evidence(record, story, Evidence(1, runs))
+
+
+def showed_on_code_of(scenario: Scenario, run: RunFolder) -> bool:
+    """Return whether a replay's run tested the very code on which its report was made, so that a miss was luck."""
+    report = directory_of(scenario)
+    if report is None or not (varies(scenario) or is_search(scenario)):
+        return False
+    if scenario.place == "existing":  # nothing identifies the code or the settings of those servers
+        return False
+    has_bug = bool(bug_entry.read(report.path) or StoredRun(report).violated)
+    return has_bug and sightings.have_same_code(report, run)
+
+
+def _is_imitation(scenario: Scenario) -> bool:
+    """Return whether a file has only the faults that happened to meet random calls, or is another search."""
+    return is_search(scenario) or (varies(scenario) and bool(scenario.nemesis) and not scenario.workload.steps)
+
+
+def _needs_used_cluster(scenario: Scenario, finding: Finding | None) -> bool:
+    """Return whether the file is that of a cluster's case which no rerun on a fresh cluster has confirmed."""
+    folder = directory_of(scenario)
+    if folder is None or scenario.nodes == 1 or not scenario.workload.steps:
+        return False
+    if finding is not None:
+        return finding.example_signature.kind in TEST_KINDS and not finding.repeatable
+    test = document(folder.path.resolve().parent.parent / sightings.TEST_FILE)
+    bugs = (*test.get("failures", ()), *test.get("unconfirmed", ()))
+    failures = (part for bug in bugs for part in (bug, *bug.get("also", ())))
+    own = [part for part in failures if str(part.get("folder")).endswith(f"/{folder.path.resolve().name}")]
+    return bool(own) and not any(part.get("repeatable", True) for part in own)
 
 
 def directory_of(scenario: Scenario) -> RunFolder | None:
@@ -58,14 +115,10 @@ def _implied(scenario: Scenario) -> Reproduces | None:
     return expected or (None if folder.results.exists() else Reproduces())
 
 
-def _rate_of_finding(scenario: Scenario) -> tuple[int, int] | None:
-    """Return in how many of how many runs suites saw the finding beside the scenario, until they last saw it."""
+def _finding_beside(scenario: Scenario) -> Finding | None:
     if scenario.path is None:
         return None
     try:
-        nights = list(Finding.parse(document(scenario.path.with_name("finding.json"))).nights)
+        return Finding.parse(document(scenario.path.with_name("finding.json")))
     except (KeyError, TypeError, ValueError, StopIteration):
         return None
-    while nights and not nights[-1].seen:
-        nights.pop()
-    return sum(night.seen for night in nights), sum(max(night.runs, night.seen) for night in nights)

@@ -9,7 +9,8 @@ from rich.console import Console
 
 from cluster.plurals import counted
 from fencepost import vocabulary
-from fencepost.replays.decision import Replay, Result, clean_runs_needed, varies
+from fencepost.evidence import Risk
+from fencepost.replays.decision import RUNS_MAX, Replay, Result
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report import bug_entry
 from fencepost.runs.results import essentials, tables
@@ -33,7 +34,7 @@ class Display:
         if not self._is_brief(scenario, replay):
             return
         if replay.times is None:
-            enough = max(replay.needed, replay.situations)
+            enough = min(max(replay.needed, replay.situations), RUNS_MAX)
             self.say(f"Replaying {scenario.name} until its bug shows, or for {counted(enough, 'clean run')}")
         else:
             self.say(f"Replaying {scenario.name}: {counted(replay.times, 'run')}")
@@ -73,8 +74,10 @@ def caveats(replay: Replay) -> Iterator[str]:
     """Yield what weakens the result "not reproduced"."""
     if replay.bug is None or replay.result is not Result.NOT_REPRODUCED:
         return
-    if varies(replay.outcomes[0].scenario) and replay.clean < (needed := clean_runs_needed(replay.bug)):
+    if replay.evidence is not None and replay.clean < (needed := replay.evidence.runs_left(Risk.ONCE) or 0):
         yield f"so few runs may miss this bug; it needs --times {needed}"
+    if replay.untried:
+        yield f"{replay.untried_assignments}; without --times, each does"
     for limit in replay.known_limits:
         yield f"a known limit applied to this bug's check: {limit}"
 

@@ -6,18 +6,19 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 import checker
-from checker.claims import node_exits
+from checker.claims import asserted, node_exits
 from checker.verdict import COVERAGE, NEUTRAL, Results, Verdict
 from fencepost import vocabulary
 from fencepost.diagnosis import first_violations
 from fencepost.exits import Exit
-from fencepost.findings import same_bug
+from fencepost.findings import own_steps, same_bug
 from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario.reproduces import Reproduces
+from fencepost.scenario.story import step_name
 
 
 class Shown(StrEnum):
@@ -72,11 +73,28 @@ def judge(outcome: Outcome, bug: Reproduces) -> Trial:
 def _violation(outcome: Outcome, results: Results, bug: Reproduces) -> Trial:
     entries = bug_entry.read(outcome.folder.path)
     violated = [*results.violated, *(entry.claim for entry in entries)]
-    if not _is_same(bug, violated, entries):
-        return Trial(outcome, Shown.OTHER_BUG, None, tuple(entries), _what_is_missing(results, bug))
+    if not _is_same(bug, violated, entries) or _is_another_expectation(results, bug):
+        reason = _early_end(outcome, results, bug) or _what_is_missing(results, bug)
+        return Trial(outcome, Shown.OTHER_BUG, None, tuple(entries), reason)
     same = [entry for entry in entries if _is_same(bug, [entry.claim], [entry])]
     own = min(same, key=lambda entry: entry.diagnosis != bug.diagnosis) if same else _new_entry(outcome, results, bug)
     return Trial(outcome, Shown.SAME_BUG, own, tuple(entry for entry in entries if entry not in (own, *same)))
+
+
+def _is_another_expectation(results: Results, bug: Reproduces) -> bool:
+    if bug.checks != (asserted.CLAIM,) or not bug.step:
+        return False
+    failed = results.claims[asserted.CLAIM].findings if asserted.CLAIM in results.claims else ()
+    return all(finding.data.get("step") != bug.step for finding in failed)
+
+
+def _early_end(outcome: Outcome, results: Results, bug: Reproduces) -> str:
+    """Return where a failed `expect` has kept the story from reaching the bug's own steps; empty if none has."""
+    if asserted.CLAIM not in results.violated:
+        return ""
+    names = {step_name(step, position) for position, step in enumerate(outcome.scenario.workload.steps or ())}
+    step = own_steps.ended_early(checker.read(outcome.folder.history).events, names & {bug.step} or names)
+    return step and f"the story ended at {own_steps.phrase(step)}"
 
 
 def _new_entry(outcome: Outcome, results: Results, bug: Reproduces) -> BugEntry | None:

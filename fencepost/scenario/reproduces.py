@@ -11,7 +11,7 @@ from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of
 from nemesis.kinds import KINDS
 
-FIELDS = ("bug", "checks", "seen", "needs", "not_with")
+FIELDS = ("bug", "checks", "seen", "needs", "not_with", "step")
 NOT_TRIED = "not tried"
 _A_RATE = f"the runs that failed, such as `9 of 10`, or `{NOT_TRIED}`"
 
@@ -28,13 +28,15 @@ class Reproduces:
     #: The kinds of fault without which the bug did not show, and the weaker ones that were not enough.
     needs: tuple[str, ...] = ()
     not_with: tuple[str, ...] = ()
+    #: The step of a story at which it showed, if that is known.
+    step: str = ""
 
     def with_rate(self, seen: int, runs: int) -> Reproduces:
         return replace(self, seen=seen, runs=runs)
 
     def to_dict(self) -> dict[str, Any]:
         rate = f"{self.seen} of {self.runs}" if self.runs else NOT_TRIED
-        values = self.diagnosis, list(self.checks), rate, list(self.needs), list(self.not_with)
+        values = self.diagnosis, list(self.checks), rate, list(self.needs), list(self.not_with), self.step
         return {name: value for name, value in zip(FIELDS, values, strict=True) if value}
 
 
@@ -48,6 +50,7 @@ def read(item: Item) -> Reproduces:
         runs,
         fields.get("needs", _faults, ()),
         fields.get("not_with", _faults, ()),
+        fields.get("step", value_parsers.text("the ID of a step"), ""),
     )
 
 

@@ -19,6 +19,7 @@ from rich.console import Console
 import checker
 from cluster.plurals import counted
 from fencepost import scenario as scenarios
+from fencepost.evidence import Evidence, Risk
 from fencepost.fuzzing.simulated.simulated_run import SimulatedRun
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
@@ -51,12 +52,8 @@ def rate_at_least(failed: int, runs: int) -> float:
 
 
 def repeats_for(failed: int, runs: int) -> int:
-    """Return the number of runs needed to see at least one failure with 95% probability.
-
-    The rate is estimated by Laplace's rule of succession, so that a few runs never imply certainty.
-    """
-    rate = (failed + 1) / (runs + 2)
-    return math.ceil(math.log(1 - CONFIDENCE) / math.log(1 - rate))
+    """Return after how many clean runs a candidate lacks the bug that `failed` of the original's `runs` showed."""
+    return Evidence(failed, runs).runs_left(Risk.ONCE) or 0
 
 
 @dataclass(frozen=True, slots=True)

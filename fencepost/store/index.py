@@ -20,6 +20,7 @@ from fencepost import audit_folder
 from fencepost.atomic_files import document
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
+from fencepost.store import scratch
 
 NAME = "index.sqlite"
 _RESULTS, _SCENARIO = RunFolder(Path()).results.name, RunFolder(Path()).scenario.name
@@ -148,7 +149,7 @@ def _folders(store: Path, known: Container[str]) -> Iterator[tuple[str, int]]:
 
 def _subfolders(path: str) -> Iterator[os.DirEntry[str]]:
     with contextlib.suppress(OSError), os.scandir(path) as entries:
-        yield from (entry for entry in entries if entry.is_dir())
+        yield from (entry for entry in entries if entry.is_dir() and not entry.name.startswith(scratch.PREFIXES))
 
 
 def _read(store: Path, name: str) -> Run:

@@ -145,7 +145,8 @@ def _same_build(run: Run, other: Run) -> bool:
         return True
     if run.path is None or other.path is None:
         return False
-    return build_digests(RunFolder(run.path).components())[0] == build_digests(RunFolder(other.path).components())[0]
+    first, second = (set(build_digests(RunFolder(path).components())) for path in (run.path, other.path))
+    return not first.isdisjoint(second)
 
 
 def ambiguities(runs: Iterable[Run]) -> list[str]:

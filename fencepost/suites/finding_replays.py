@@ -3,14 +3,18 @@
 A test that passes says little about a bug: its case may not have run, or another node may have led. A replay knows
 whether the bug's situation occurred, and how many clean runs are enough. So only a replay makes a finding fixed, and
 the replay of a fixed finding stays as its regression test. One that violates nothing never fails the suite.
+
+How many clean runs are enough depends on how often the replay fails, which can be measured only while the bug is there.
+So a suite run ends by trying the new replays of the bugs that it has shown.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -19,16 +23,20 @@ from rich.console import Console
 from checker.faults.known_limits import LIMITS
 from fencepost import replays, run_or_test
 from fencepost import scenario as scenarios
+from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
-from fencepost.findings import storage
+from fencepost.findings import replay_record, storage
 from fencepost.findings.finding import Finding
+from fencepost.findings.replay_record import Tally
 from fencepost.findings.replayed import Replayed
 from fencepost.findings.sightings import CONFIRMED, REPLAY, Sighting
+from fencepost.replays import decision, edits, reports
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
+from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites import lock_test_failures, other_symptoms
 from fencepost.suites.entry_runner import entry_of
@@ -40,9 +48,20 @@ TIME_SHARE = 0.5
 #: The time for replays in a suite without a budget. A rare bug would otherwise take a hundred runs.
 UNBUDGETED_S = 600
 _NO_TIME = "its replay needs a longer --for"
-#: The fields of a scenario that say which code runs, and how to reach it.
-_CODE = ("path", "library", "version", "server_version", "mutant", "subject", "python", "deployment")
-_ACCESS = ("servers", "hosts", "auth", "tls", "ready_timeout_ns")
+
+
+@dataclass(frozen=True, slots=True)
+class _Job:
+    """A finding's stored `story`, and what is `followed` of it in the suite's scenario `name`."""
+
+    finding: Finding
+    file: Path
+    story: Scenario
+    evidence: Evidence
+    name: str
+    followed: edits.Followed
+    #: Whether another scenario found the example. A difference from that one is no edit.
+    is_foreign: bool
 
 
 @dataclass
@@ -60,52 +79,110 @@ class FindingReplays:
     def run(self, planned: Sequence[SuiteEntry], shard: tuple[int, int], left_s: float | None) -> Iterator[Finding]:
         """Replay the findings of the shard's entries, yielding each in turn. The suite has `left_s` seconds."""
         until = time.monotonic() + (UNBUDGETED_S if left_s is None else TIME_SHARE * left_s)
-        stored = sorted(storage.load(self.findings), key=_turn)
-        loaded = _loaded(planned) if stored else {}
-        for finding in stored:
+
+        def replay(job: _Job) -> None:
+            is_short = left_s is None and job.evidence.is_deterministic and job.story.test is None
+            self.by_finding[job.finding.id] = self._replay(job, math.inf if is_short else until)
+
+        yield from self._each(sorted(storage.load(self.findings), key=_turn), planned, shard, replay)
+
+    def measure(self, planned: Sequence[SuiteEntry], entries: Sequence[Entry], suite: str, left_s: float) -> None:
+        """Try the replays of the bugs that the suite run has shown, until each has had `SAMPLE` chances."""
+        shown = [*entries, *self.entries]
+        is_red = any(entry.status is Status.VIOLATION for entry in shown)
+        if left_s <= 0 or not (is_red or any(replay.reproduced for replay in self.by_finding.values())):
+            return
+        if not any(scenario.test or decision.varies(scenario) for scenario in _loaded(planned).values()):
+            return
+        until = time.monotonic() + min(left_s, UNBUDGETED_S)
+        now = time.strftime(storage.TIME_FORMAT, time.gmtime())
+        filed = storage.update(self.findings, shown, now, suite, provisional=True, whole=True, replays=self.by_finding)
+        if filed.problem is None:
+            findings = [filed.known[name] for name in filed.counted]
+            list(self._each(findings, planned, (1, 1), lambda job: self._measure(job, until)))
+
+    def _each(
+        self,
+        findings: Sequence[Finding],
+        planned: Sequence[SuiteEntry],
+        shard: tuple[int, int],
+        do: Callable[[_Job], None],
+    ) -> Iterator[Finding]:
+        loaded = _loaded(planned) if findings else {}
+        for finding in findings:
             own = {place: scenario for place, scenario in loaded.items() if scenario.name in finding.scenarios}
             try:
-                if own and (replayed := self._replay(finding, own, shard, until)) is not None:
-                    self.by_finding[finding.id] = replayed
+                if own and (job := self._job(finding, own, shard)) is not None:
+                    do(job)
                     yield finding
             except KeyboardInterrupt:
                 self.interrupted = True
             except Exception as problem:  # a damaged finding must not cost the suite its other runs
                 if not isinstance(problem, ScenarioError | UserError):
                     logger.exception("the replay of %s failed", finding.id)
-                self.by_finding[finding.id] = Replayed(reason=f"its replay cannot run: {problem}")
+                self.by_finding.setdefault(finding.id, Replayed(reason=f"its replay cannot run: {problem}"))
             if self.interrupted:
                 return
 
-    def _replay(
-        self, finding: Finding, own: dict[int, Scenario], shard: tuple[int, int], until: float
-    ) -> Replayed | None:
-        """Return the result of a finding's replay; None if that is left to another shard."""
+    def _job(self, finding: Finding, own: dict[int, Scenario], shard: tuple[int, int]) -> _Job | None:
+        """Return the replay of a finding on one of its `own` scenarios; None if that is left to another shard."""
         file = RunFolder(self.findings / finding.id).repro
         story = scenarios.read(file)
-        place = max(own, key=lambda place: likeness(story, own[place]))
+        bug = replays.wanted(story, finding.entry) or Reproduces()
+        story = replace(story, reproduces=bug)
+        origin = edits.origin_of(file)
+        name = (origin or story).name
+        followed = {place: edits.follow(story, origin, scenario) for place, scenario in own.items()}
+
+        def rank(place: int) -> list[bool]:
+            return [own[place].name == name, *likeness(story, own[place]), not followed[place].edit]
+
+        place = max(own, key=rank)
         if place % shard[1] != shard[0] - 1:
             return None
+        is_foreign = name != own[place].name and name in finding.scenarios
+        return _Job(finding, file, story, reports.evidence(story, bug), own[place].name, followed[place], is_foreign)
+
+    def _replay(self, job: _Job, until: float) -> Replayed:
+        story, edit = job.followed.scenario, job.followed.edit
+        if edit and job.is_foreign:
+            return Replayed(reason="its replay is that of a scenario which this suite lacks", is_unfit=True)
+        if story is None:
+            return Replayed(reason=edit, withdrawn=True, is_unfit=True)
         began_s = time.monotonic()
         if began_s + _length_s(story) >= until:
             return Replayed(reason=_NO_TIME)
-        once = finding.gone or _allows_for_chance(story)
-        story = replace(story, reproduces=replays.wanted(story, finding.entry))
-        story = on_code_of(story, own[place])
-        unfixed = (known for known in storage.load(self.findings) if not known.gone)
+        # A regression test has nothing to prove.
+        once = job.finding.gone or (bool(edit) and job.finding.is_closed)
+        replay = run_or_test.replay(story, self.store, until=until, once=once, evidence=job.evidence, risk=Risk.NIGHTLY)
+        return self._filed(job, story, replay, began_s, until)
+
+    def _measure(self, job: _Job, until: float) -> None:
+        story, began_s = job.followed.scenario, time.monotonic()
+        if story is None or job.followed.edit or not (decision.varies(story) or decision.is_search(story)):
+            return
+        tried = replay_record.evidence(job.finding.record, replay_record.story_id(job.story), Evidence())
+        # Before its first run, the chances of a replay are those of the scenario that found the bug.
+        times = SAMPLE - (job.evidence.chances if tried.chances else job.evidence.failures)
+        if times > 0 and began_s + _length_s(story) < until:
+            replay = run_or_test.replay(story, self.store, times=times, until=until, evidence=job.evidence)
+            self._filed(job, story, replay, began_s, until)
+
+    def _filed(self, job: _Job, story: Scenario, replay: replays.Replay, began_s: float, until: float) -> Replayed:
+        """Return the result of a replay. Add its runs to the finding's record, and its other bugs to `entries`."""
+        finding = job.finding
+        unfixed = (known for known in storage.load(self.findings) if not known.is_closed)
         of_lock = [known for known in unfixed if known.signature.library == finding.signature.library]
         explained = {claim for known in of_lock for claim in known.claims}
-        replay = run_or_test.replay(story, self.store, until=until, once=once)
         if other_symptoms.unconfirmed(replay, explained) and not replay.seen:
             replay = _repeated(replay, story, self.store, until)
-        self.console.print(tables.row("replay", f"{finding.id}  {replay.describe()}"), soft_wrap=True)
         self.interrupted = replay.signal is not None or replay.stopped == (Exit.UNKNOWN, "interrupted")
 
         def as_entry(outcome: Outcome) -> Entry:
-            entry = entry_of(file, outcome, time.monotonic() - began_s)
+            entry = entry_of(job.file, outcome, time.monotonic() - began_s)
             run = {**entry.run, REPLAY: finding.id, CONFIRMED: sorted(other_symptoms.confirmed(replay))}
             results = {**(entry.results or {}), "run": run}
-            return replace(entry, name=own[place].name, results=results, variant=f"replay of {finding.id}")
+            return replace(entry, name=job.name, results=results, variant=f"replay of {finding.id}")
 
         for other in other_symptoms.to_file(replay):
             parts = lock_test_failures.split(as_entry(other.outcome), self.store)
@@ -115,10 +192,30 @@ class FindingReplays:
         last = Sighting(-1, as_entry(replay.outcomes[-1]), replay.outcomes[-1].folder)
         if last.run.versions.exists() and finding.signature.library not in ("", last.lock[1]):
             return Replayed(reason="its replay ran on another lock")
+        return self._judged(job, replay, last, [known for known in of_lock if known.id != finding.id])
+
+    def _judged(self, job: _Job, replay: replays.Replay, last: Sighting, others: Sequence[Finding]) -> Replayed:
+        finding, edit = job.finding, job.followed.edit
         # Cases that replace the example's own can fail for any reason, so their failures are filed like a test's.
-        reproduced = replay.seen > 0 and not replay.conclusion
-        is_passed = passed(replay, [known for known in of_lock if known.id != finding.id])
-        return Replayed(last, reproduced, is_passed, "" if is_passed else _reason(replay))
+        failures = 0 if replay.conclusion else replay.seen
+        clean = replay.clean if failures or _is_telling(replay, others) else 0
+        has_bug = bool(failures) or last.has_code_that_showed(finding)
+        # A race that has merely been missed keeps its example, whose rate is known.
+        is_unfit = not failures and (passed(replay, others) or not clean or not job.evidence.failures)
+        if finding.gone:
+            replay = replace(replay, doubt="")
+        elif edit or has_bug:
+            replay = replace(replay, doubt=edit or decision.SAME_CODE)
+        self.console.print(tables.row("replay", f"{finding.id}  {replay.describe()}"), soft_wrap=True)
+        if edit:
+            return Replayed(last, bool(failures), reason=edit, withdrawn=not failures, is_unfit=True)
+        is_passed = passed(replay, others)
+        if failures or (clean and not finding.gone):
+            story = replay_record.story_id(job.story)
+            tally = Tally(last.build, last.settings, has_bug, story, failures, failures + clean, is_passed)
+            with contextlib.suppress(OSError):  # the filing reports a directory that cannot be written
+                storage.add_tally(self.findings, finding.id, tally)
+        return Replayed(last, bool(failures), is_passed, "" if is_passed else _reason(replay), is_unfit=is_unfit)
 
     def _doubt(self, entry: Entry, claim: str) -> None:
         """Report a symptom that was seen once. If it could fail the suite, that is left without a verdict."""
@@ -129,19 +226,19 @@ class FindingReplays:
             self.entries.append(Entry(entry.file, entry.name, Status.UNKNOWN, message, variant=entry.variant))
 
 
-def on_code_of(story: Scenario, current: Scenario) -> Scenario:
-    """Return a stored scenario for the code that `current` tests, without the versions and variables of its report."""
-    return replace(story, **{name: getattr(current, name) for name in (*_CODE, *_ACCESS)})
-
-
 def passed(replay: replays.Replay, open_findings: Sequence[Finding] = ()) -> bool:
-    """Return whether the replay is valid, and not because the lock has stopped promising what the bug violates.
+    """Return whether the replay has had enough clean runs, and they tell of a fix."""
+    return replay.result is replays.Result.NOT_REPRODUCED and _is_telling(replay, open_findings)
 
-    Other `open_findings` may show in it, at other checks. One that shows in every run would otherwise block each fix.
+
+def _is_telling(replay: replays.Replay, open_findings: Sequence[Finding]) -> bool:
+    """Return whether clean runs are evidence: no unknown bug showed, and the lock still promises what this violates.
+
+    Other `open_findings` may show in them, at other checks. One that shows in every run would otherwise block each fix.
     """
-    if replay.result is not replays.Result.NOT_REPRODUCED or _limits(replay):
+    if _limits(replay):
         return False
-    if replay.exit is Exit.VALID:
+    if replay.exit is not Exit.VIOLATED:
         return True
     if any(outcome.scenario.test for outcome in replay.outcomes):  # a search ends at the other bug
         return False
@@ -157,6 +254,8 @@ def _limits(replay: replays.Replay) -> list[str]:
 def _reason(replay: replays.Replay) -> str:
     if limits := _limits(replay):
         return f"now a known limit ({', '.join(limits)})"
+    if replay.result is replays.Result.DID_NOT_HAPPEN and not replay.conclusion:
+        return replay.reason
     return f"its replay is {replay.describe()}"
 
 
@@ -173,9 +272,10 @@ def _repeated(replay: replays.Replay, story: Scenario, store: Path, until: float
     return replace(replay, trials=(*replay.trials, *again.trials), stopped=again.stopped)
 
 
-def _turn(finding: Finding) -> tuple[str, bool]:
-    """Return a sort key: first the findings that have waited longest for a replay, and of those the open ones."""
-    return max((night.time for night in finding.nights if night.replayed), default=""), finding.gone
+def _turn(finding: Finding) -> tuple[str, bool, bool]:
+    """Return a sort key: first the findings that have waited longest, and last the races, which take many runs."""
+    is_race = not finding.gone and any(tally.has_bug and tally.failures < tally.chances for tally in finding.record)
+    return max((night.time for night in finding.nights if night.replayed), default=""), is_race, finding.gone
 
 
 def _loaded(planned: Sequence[SuiteEntry]) -> dict[int, Scenario]:
@@ -196,15 +296,9 @@ def likeness(story: Scenario, current: Scenario) -> list[bool]:
     def traits(scenario: Scenario) -> tuple[object, ...]:
         files = [Path(file).name for file in scenario.deployment.files] if scenario.deployment else []
         versions = scenario.server_version, scenario.version, scenario.mutant
-        return scenario.path, scenario.library, files, *versions, scenario.place
+        return scenario.path, scenario.library, files, *versions, scenario.place, scenario.nodes
 
     return [old == new for old, new in zip(traits(story), traits(current), strict=True)]
-
-
-def _allows_for_chance(story: Scenario) -> bool:
-    """Return whether one clean run is evidence: a reduction gives a story as many rounds as its bug's rate needs."""
-    bug = story.reproduces
-    return story.repeat > 1 and bug is not None and 0 < bug.seen == bug.runs
 
 
 def _length_s(story: Scenario) -> float:

@@ -57,14 +57,14 @@ class SuiteFindings:
 
     @property
     def listed(self) -> list[Finding]:
-        """The findings by state (new, ongoing, not seen, resolved, accepted), and then the worst first."""
+        """The findings by state (in the order of `State`), and then the worst first."""
         order = list(State)
         return sorted(self.known, key=lambda one: (order.index(self.state(one)), worst_first(one.shown.claim)))
 
     @property
     def fixed(self) -> list[Finding]:
         """The findings that this suite run has resolved."""
-        return [finding for finding in self.known if finding.state is State.RESOLVED and not finding.appeared]
+        return [bug for bug in self.known if bug.gone and not replace(bug, nights=bug.nights[:-1]).gone]
 
     def news(self, summary: Summary) -> str | None:
         """Return how many findings are new, known and fixed. An incomplete suite cannot say that none is new."""
@@ -77,6 +77,8 @@ class SuiteFindings:
             parts.append(f"{known} known")
         if unseen := sum(finding.state is State.NOT_SEEN for finding in self.known):
             parts.append(f"{unseen} not seen")
+        if withdrawn := sum(finding.state is State.WITHDRAWN for finding in self.known):
+            parts.append(f"{withdrawn} no longer checked")
         if self.fixed:
             parts.append(f"{len(self.fixed)} fixed")
         return ", ".join(parts) or None
@@ -88,6 +90,9 @@ class SuiteFindings:
         for finding in self.listed:
             if finding in self.fixed:
                 yield "Fixed", brief(finding)
+            elif finding.state is State.WITHDRAWN:
+                retire = "To retire the finding, delete its directory"
+                yield "No longer checked", f"{brief(finding)}; {self._doubt(finding)}. {retire}"
             elif finding.id not in whole and (label := labels.get(self.state(finding))):
                 nights = sum(night.seen > 0 for night in finding.nights)
                 runs = "suite run" if finding.nights[-1].seen else "earlier suite run"
@@ -188,13 +193,11 @@ def conclude(
 def _with_recovered(
     entries: Sequence[Entry], update: storage.Update, findings: Path, replays: Mapping[str, Replayed]
 ) -> list[Entry]:
-    """Return the entries with one for each finding that none of them shows, and add those to `update.shown`."""
+    """Return the entries with one for each finding with an ID that none shows, and add those to `update.shown`."""
     entries = list(entries)
     for finding in (update.known[name] for name in update.recovered):
-        claims = {signature.id: signature.claim for signature in finding.signatures}
         update.shown[len(entries)] = [
-            storage.Shown(finding.id, claims.get(bug_id, finding.signature.claim), bug_id)
-            for bug_id in finding.latest_ids
+            storage.Shown(finding.id, finding.claim_of(bug_id), bug_id) for bug_id in update.recovered[finding.id]
         ]
         repro = RunFolder(findings / finding.id).repro
         entry = Entry(repro, finding.scenarios[0], Status.VIOLATION, finding.headline, variant="unfinished run")
@@ -267,7 +270,7 @@ def announce(command: str, found: SuiteFindings, findings: Path) -> Iterator[str
 
 def recently_failing(findings: Path) -> set[str]:
     """Return the names of scenarios with unresolved findings, which get more of a suite's time."""
-    unresolved = (finding for finding in storage.load(findings) if finding.state is not State.RESOLVED)
+    unresolved = (finding for finding in storage.load(findings) if not finding.is_closed)
     return {name for finding in unresolved for name in finding.scenarios}
 
 
@@ -276,7 +279,7 @@ def open_examples(findings: Path, decided: Mapping[str, Accepted]) -> dict[str, 
     stored, examples = storage.load(findings), defaultdict(list)
     tolerated = accepted.of(stored, decided, datetime.now(UTC).date())
     for finding in stored:
-        if finding.state is not State.RESOLVED and finding.id not in tolerated:
+        if not finding.is_closed and finding.id not in tolerated:
             with contextlib.suppress(ScenarioError):
                 example = read(RunFolder(findings / finding.id).repro)
                 for name in finding.scenarios:

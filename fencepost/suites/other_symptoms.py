@@ -8,8 +8,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator
 
+from checker.claims.catalog import OF_NODES
 from checker.severity import proves_itself
 from fencepost.exits import Exit
+from fencepost.findings.same_bug import gravity
 from fencepost.replays import Replay, Shown, Trial
 from fencepost.replays.decision import varies
 
@@ -44,4 +46,12 @@ def to_file(replay: Replay) -> Iterator[Trial]:
 
 
 def _claims(trial: Trial) -> set[str]:
-    return {entry.claim for entry in trial.others} if trial.shown is Shown.OTHER_BUG else set()
+    """Return what a run violated apart from its own bug. Beside that bug, a milder violation is its aftermath."""
+    claims = {entry.claim for entry in trial.others}
+    bug, results = trial.outcome.scenario.reproduces, trial.outcome.results
+    if trial.shown is not Shown.SAME_BUG:
+        return claims
+    if bug is None or not bug.checks or results is None:
+        return set()
+    own = min(map(gravity, bug.checks))
+    return {claim for claim in results.violated if gravity(claim) > own} | (claims & set(OF_NODES))

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster import places
+from fencepost.evidence import SAMPLE
 from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.finding import State
@@ -21,6 +22,9 @@ from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import layout
 from fencepost.stored_results import finding_of
+
+#: About how long the replay of a test's case takes, for each node.
+CASE_S = 5
 
 
 class _Bug(NamedTuple):
@@ -37,18 +41,27 @@ class RunStories:
     #: The first violation of each new finding, by the finding's ID.
     _bugs: dict[str, _Bug] = field(default_factory=dict)
 
+    #: The seconds for trying the replay of each new finding that gets no story.
+    _trials_s: dict[str, float] = field(default_factory=dict)
+
     @property
     def needed_s(self) -> float:
-        return stored.BUDGET_S * len(self._bugs)
+        return stored.BUDGET_S * len(self._bugs) + sum(self._trials_s.values())
 
     def note(self, planned: SuiteEntry, entry: Entry, filed: storage.Update, findings: Path) -> None:
         """Remember the new bugs of a run that has just been filed."""
-        shown = (filed.known[violation.finding] for violation in filed.shown.get(0, ()))
+        shown = (filed.known[violation.finding] for of_run in filed.shown.values() for violation in of_run)
         new = [bug for bug in shown if bug.state is State.NEW and not has_story(RunFolder(findings / bug.id))]
+        if not new or entry.folder is None:
+            return
         try:
-            if not new or entry.folder is None or not needs_story(scenario := planned.load()):
-                return
+            scenario = planned.load()
         except ScenarioError:  # the file has changed since it ran
+            return
+        if not needs_story(scenario):
+            if places.loop_factory(scenario.place) is None:
+                run_s = CASE_S * scenario.nodes if scenario.test else entry.seconds
+                self._trials_s |= {finding.id: SAMPLE * run_s for finding in new}
             return
         run = RunFolder(entry.folder)
         for violation in Sighting(0, entry, run).violations():

@@ -6,13 +6,14 @@ import hashlib
 import json
 import re
 from collections.abc import Callable
+from pathlib import Path
 
 import docker
 import requests
 from docker.errors import DockerException
 from docker.models.images import Image
 
-from cluster.code_identity import Subject
+from cluster.code_identity import Subject, git
 from cluster.container_spec import split_reference
 from cluster.errors import PlaceError
 from cluster.places.docker import image_build
@@ -20,6 +21,8 @@ from cluster.places.docker.engine import error_text, explained, has_image
 from cluster.systems import version_selection
 from cluster.systems.base import System, image, packages
 from cluster.systems.server import Server
+
+REVISION_LABEL = "org.opencontainers.image.revision"
 
 
 def _wanted(system: System) -> tuple[str | None, str]:
@@ -60,17 +63,38 @@ def pull_if_missing(client: docker.DockerClient, reference: str, say: Callable[[
         ) from problem
 
 
-def subject(reference: str, found: Image) -> Subject:
-    """Identify an image by its ID and its content, and by its commit if it has the standard label."""
-    commit = found.labels.get("org.opencontainers.image.revision")
+def subject(reference: str, found: Image, context: Path | None = None) -> Subject:
+    """Identify an image by its ID and its content, and by its commit if it has the standard label.
+
+    `context` is the directory from which it has just been built, if any.
+    """
+    commit = found.labels.get(REVISION_LABEL)
     image_id, published = str(found.id).removeprefix("sha256:"), tuple(found.attrs.get("RepoDigests") or ())
     name, tag = split_reference(reference)
-    return Subject("image", name, tag, image_id, commit, repo_digests=published, layers_sha256=_content_digest(found))
+    layers = _digest(found, (found.attrs.get("RootFS") or {}).get("Layers"))
+    source = _digest(found, _source(found, commit, context))
+    return Subject(
+        "image", name, tag, image_id, commit, repo_digests=published, layers_sha256=layers, source_sha256=source
+    )
 
 
-def _content_digest(found: Image) -> str | None:
-    """Return a digest of all that decides how an image's containers behave; None if the engine lists no layers."""
-    if not (layers := (found.attrs.get("RootFS") or {}).get("Layers")):
+def _source(found: Image, commit: str | None, context: Path | None) -> list[object] | None:
+    """Return what an image was built from, without the times of its files; None if no commit is known."""
+    if context is None and commit is None:
+        return None
+    folder = context or Path.cwd()
+    if context is not None and not git(folder, "ls-files"):
+        return None
+    # The label may be a base image's, and says nothing of uncommitted changes.
+    checkout = git(folder, "rev-parse", "HEAD"), git(folder, "diff", "HEAD")
+    # The steps have the build's arguments, and their sizes show most changes to files that Git does not track.
+    steps = [(step.get("CreatedBy"), step.get("Size")) for step in found.history()] if found.client else []
+    return [commit, checkout, steps]
+
+
+def _digest(found: Image, files: object) -> str | None:
+    """Return a digest of an image's settings and of what identifies its `files`; None if nothing does."""
+    if not files:
         return None
     # Some engines list empty settings, and others omit them. These three only describe the build.
     settings = {
@@ -78,7 +102,7 @@ def _content_digest(found: Image) -> str | None:
         for name, value in (found.attrs.get("Config") or {}).items()
         if value and name not in ("Labels", "Image", "Hostname")
     }
-    return hashlib.sha256(json.dumps([layers, settings], sort_keys=True).encode()).hexdigest()
+    return hashlib.sha256(json.dumps([files, settings], sort_keys=True).encode()).hexdigest()
 
 
 def subjects(client: docker.DockerClient, system: System) -> list[Subject]:

@@ -42,6 +42,18 @@ class Tolerance:
                 split.extend(accepted.split_off(violation.signature.id, old) for old in sorted(earlier))
             return replace(failure, id=violation.signature.id, tolerated=reason, also=tuple(map(judged, failure.also)))
 
-        failures, unconfirmed = (list(map(judged, each)) for each in (result.failures, result.unconfirmed))
+        failures, unconfirmed = (
+            [_with_milder_symptoms(judged(bug)) for bug in bugs] for bugs in (result.failures, result.unconfirmed)
+        )
         notes = [*result.notes, *(accepted.narrower_ids(old, causes) for old, causes in broad.items()), *split]
         return replace(result, failures=failures, unconfirmed=unconfirmed, notes=notes)
+
+
+def _with_milder_symptoms(bug: Failure) -> Failure:
+    """Return a bug in which each symptom that is milder than a tolerated one is tolerated too."""
+
+    def covered(symptom: Failure) -> Failure:
+        reasons = (part.tolerated for part in bug.parts if accepted.covers(part.violated, symptom.violated))
+        return replace(symptom, tolerated=symptom.tolerated or next(filter(None, reasons), None))
+
+    return replace(covered(bug), also=tuple(map(covered, bug.also)))

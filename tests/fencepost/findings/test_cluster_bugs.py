@@ -71,6 +71,17 @@ def test_cases_on_changed_code(situation, marks, is_new, failure, tmp_path):
     assert outcome(tmp_path, failure(situation, *marks, build="2")) == (is_new, 1 + is_new)
 
 
+@pytest.mark.parametrize("diagnosis", ["lost grant", ""])
+@pytest.mark.parametrize("claim", ["told", "linearizable"])
+def test_two_holders_beside_a_known_stale_read_get_their_own_replay(claim, diagnosis, failure, tmp_path):
+    stale = failure("read", OUTAGE, of_diagnosis(claim, "stale read", ""), claim=claim, bug="kill")
+    night(tmp_path, stale)
+    both = failure("kill", OUTAGE, of_diagnosis(OVERLAP, diagnosis, "")), stale
+    EarlyFiling(tmp_path / "findings", "").file(both)
+    assert outcome(tmp_path, *both) == (1, 2)
+    assert {read(file).name for file in tmp_path.glob("findings/*/repro.yaml")} == {"read on 1", "kill on 1"}
+
+
 def test_a_case_shows_the_bug_that_a_search_has_found(failure, searched, tmp_path):
     night(tmp_path, searched(LOST))
     assert outcome(tmp_path, failure("kill", OUTAGE, LOST, build="2")) == (0, 1)

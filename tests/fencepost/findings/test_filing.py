@@ -43,9 +43,9 @@ def test_a_further_id_is_known_by_its_mistake_and_place(mark, expected, failure,
     assert outcome(tmp_path, failure("delayed", mark, build="2")) == expected
 
 
-@pytest.mark.parametrize(("first", "then"), list(itertools.product(range(3), repeat=2)))
+@pytest.mark.parametrize(("first", "then"), list(itertools.product(range(4), repeat=2)))
 def test_a_further_id_is_new_once_if_it_is_more_severe(first, then, failure, tmp_path):
-    claims = "available", "answers", OVERLAP
+    claims = "available", "answers", "fencing", OVERLAP
     night(tmp_path, failure("paused", NO_OWNER, claim=claims[first]))
     further = failure("delayed", NO_OWNER, claim=claims[then])
     assert outcome(tmp_path, further) == (int(then > first), 1)
@@ -77,14 +77,14 @@ def test_another_weakness_of_a_cluster_is_new_on_other_code(searched, build, exp
     assert outcome(tmp_path, failure("partition", *marks, build=build), further) == expected
 
 
-def test_each_id_of_a_finding_is_accepted_on_its_own(failure, tmp_path):
+def test_an_accepted_id_covers_only_the_milder_ids_of_its_finding(failure, tmp_path):
     runs = failure("paused", NO_OWNER), failure("delayed", NO_OWNER, claim="available")
     first, second = night(tmp_path, *runs)[1].known[0].latest_ids
-    for ids, code, state in (([first], 1, "ongoing"), ([second], 1, "ongoing"), ([first, second], 0, "accepted")):
+    for ids, code, state in (([first], 0, "accepted"), ([second], 1, "ongoing"), ([first, second], 0, "accepted")):
         summary, found = night(tmp_path, *runs, accepting=ids)
         assert (summary.exit, found.state(found.known[0])) == (code, state)
         assert [entry.exit for entry, _ in found.runs(summary)] == [code]
-    assert night(tmp_path, *runs, accepting=[first], only_safety=True)[0].exit == 0
+    assert night(tmp_path, failure("lost", NO_OWNER), accepting=[first])[0].exit == 1
 
 
 def test_stored_findings_of_one_bug_keep_their_histories(failure, tmp_path):

@@ -1,6 +1,7 @@
 """The workflows that `fencepost new ci` writes."""
 
 import functools
+import json
 import os
 import shutil
 import ssl
@@ -72,7 +73,7 @@ def test_it_installs_the_server_and_this_fencepost_and_overwrites_nothing(tmp_pa
         "../chaos/load.yaml",
         {"test": "../chaos/adapter"},
     ]
-    (server, install, _), _ = job(tmp_path, "github")
+    (server, install, *_), _ = job(tmp_path, "github")
     assert "redis-server" in server
     assert "apparmor_restrict_unprivileged_userns" in server
     assert (tmp_path / install.split()[-1]).is_file()
@@ -224,3 +225,27 @@ def test_adapters_that_inherit_their_methods_are_tested(tmp_path, files, tested)
         (tmp_path / name).write_text(text)
     entries = [entry for entry, _ in workflow._adapter_entries(tmp_path, [])]
     assert [Path(entry["test"]).name for entry in entries if "test" in entry] == tested
+
+
+#: Answers as GitHub's `gh` does, from the file artifacts.json.
+GH = """gh() { if [ "$1" = api ]; then jq -r "$4" artifacts.json; else mkdir -p "$7/$3"; fi; }\n"""
+
+
+@needs_program("jq")
+@pytest.mark.parametrize(("cached", "own", "restored"), [(False, [2, 1], ["2"]), (False, [], []), (True, [1], [])])
+def test_findings_outlive_the_cache(tmp_path, cached, own, restored):
+    def artifact(run, expired=False, **other):
+        origin = {"id": run, "head_branch": "main", "repository_id": 1, "head_repository_id": 1}
+        return {"expired": expired, "workflow_run": origin | other}
+
+    (tmp_path / "load.yaml").write_text(CALM)
+    assert fencepost("new", "ci", "github", cwd=tmp_path).returncode == 0
+    (*_, restore, _), findings = job(tmp_path, "github")
+    others = artifact(7, expired=True), artifact(8, head_branch="topic"), artifact(9, head_repository_id=2)
+    (tmp_path / "artifacts.json").write_text(json.dumps({"artifacts": [*others, *map(artifact, own)]}))
+    if cached:
+        (tmp_path / findings).mkdir(parents=True)
+    subprocess.run(
+        ["bash", "-ec", GH + restore], cwd=tmp_path, env=os.environ | {"GITHUB_REF_NAME": "main"}, check=True
+    )
+    assert [path.name for path in tmp_path.glob(f"{findings}/*")] == restored

@@ -16,6 +16,7 @@ from fencepost.runs.provenance import containers, tested_code
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.store import index
 from fencepost.suites import comparison
+from tests.fencepost.releases.repository import git, make
 
 
 def built(image_id, layers=("a", "b"), **settings):
@@ -68,3 +69,22 @@ def test_a_project_is_built_without_attestations(tmp_path, monkeypatch):
     images.ensure(None, {"services": {"lock": {"build": build | {"provenance": "true", "sbom": "true"}}}}, print)
     [(_, document, environment)] = calls
     assert (document["services"]["image"]["build"], environment["BUILDX_NO_DEFAULT_ATTESTATIONS"]) == (build, "1")
+
+
+@pytest.mark.parametrize("by_compose", [False, True])
+@pytest.mark.parametrize("change", [None, "commit", "uncommitted", "argument", "setting"])
+def test_a_rebuild_of_one_checkout_is_the_same_code(tmp_path, monkeypatch, by_compose, change):
+    def rebuilt(layer, argument="", setting=""):
+        config = {"Env": [setting], "Labels": {} if by_compose else {node_image.REVISION_LABEL: "a" * 40}}
+        client = SimpleNamespace(api=SimpleNamespace(history=lambda _: [{"CreatedBy": argument, "Created": layer}]))
+        image = Image({"Id": layer, "RootFS": {"Layers": [layer]}, "Config": config}, client)
+        return build_digests([node_image.subject("lock:dev", image, tmp_path if by_compose else None)])
+
+    monkeypatch.chdir(make(tmp_path, "1.0"))
+    monday = rebuilt("1")
+    if change in ("commit", "uncommitted"):
+        (tmp_path / "chaos/load.yaml").write_text("changed")
+    if change == "commit":
+        git(tmp_path, "commit", "-qam", "Change")
+    tuesday = rebuilt("2", **({change: "SYNC=1"} if change in ("argument", "setting") else {}))
+    assert (monday[0] in tuesday) is (change is None)

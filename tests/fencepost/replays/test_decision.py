@@ -61,10 +61,26 @@ def test_the_three_results(repro, runs, result, code, bisection, count):
     assert repro(runs, "--bisect")[0].returncode == bisection
 
 
-@pytest.mark.parametrize(("seen", "count"), [("not tried", 5), ("10 of 10", 2), ("2 of 10", 15), ("0 of 3", 14)])
+@pytest.mark.parametrize(("seen", "count"), [("not tried", 5), ("10 of 10", 2), ("2 of 10", 18)])
 def test_the_reports_rate_decides_how_many_clean_runs_are_enough(repro, seen, count):
     done, calls = repro([PASSED], seen=seen)
     assert (done.returncode, len(calls)) == (0, count)
+
+
+@pytest.mark.parametrize(("seen", "options"), [("0 of 3", []), ("0 of 3", ["--times", 9]), ("1 of 99", [])])
+def test_a_replay_that_hardly_ever_fails_cannot_pass(repro, seen, options):
+    assert [repro([run], *options, seen=seen)[0].returncode for run in (PASSED, LOST)] == [3, 1]
+
+
+@pytest.mark.parametrize(("confirmed", "code"), [(False, 3), (True, 0)])
+def test_a_case_that_failed_only_on_a_used_cluster_cannot_pass(repro, tmp_path, confirmed, code):
+    repro([PASSED])
+    case = tmp_path / "cases/cluster.kill"
+    case.mkdir(parents=True)
+    (case / "repro.yaml").write_text("nodes: 3\nworkload: {steps: [{client: 0, do: acquire}]}")
+    failure = {"folder": "cases/cluster.kill", "repeatable": confirmed}
+    (tmp_path / "test.json").write_text(json.dumps({"failures": [failure]}))
+    assert fencepost("repro", case, cwd=tmp_path).returncode == code
 
 
 @pytest.mark.parametrize("seen", ["4 of 3", "often", "[1]"])

@@ -99,9 +99,15 @@ def test_a_report_with_names_tries_each_node(tmp_path, monkeypatch, leader, has_
     assert replayed(scenario, tmp_path, lambda _: leader, is_fixed=True).exit == 0
 
 
-@pytest.mark.parametrize("times", [None, 1, 10])
+@pytest.mark.parametrize("times", [None, 2, 10])
 def test_runs_that_all_missed_the_leader_give_no_verdict(tmp_path, times):
     assert replayed(scenario_of(OLD, tmp_path), tmp_path, another, times=times).exit == 3
+
+
+@pytest.mark.parametrize("name", ["repro.yaml", "bug.yaml"])
+def test_a_single_run_can_pass_under_any_name(tmp_path, name):
+    scenario = scenario_of(OLD + "expect: {invalid: [mutual-exclusion]}", tmp_path, name)
+    assert replayed(scenario, tmp_path, another, times=1).exit == 0
 
 
 def test_an_old_report_gets_its_roles_from_its_history(tmp_path):

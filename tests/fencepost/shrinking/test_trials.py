@@ -38,7 +38,7 @@ def test_the_rate_is_at_least_what_the_tables_say(failed: int, runs: int, least:
     assert rate_at_least(failed, runs) == pytest.approx(least, abs=0.001)
 
 
-@pytest.mark.parametrize(("failed", "runs", "repeats"), [(5, 5, 2), (3, 5, 4), (1, 5, 9)])
+@pytest.mark.parametrize(("failed", "runs", "repeats"), [(5, 5, 2), (3, 5, 5), (1, 5, 20)])
 def test_what_fails_seldom_runs_often(failed: int, runs: int, repeats: int) -> None:
     assert repeats_for(failed, runs) == repeats
 

@@ -56,17 +56,3 @@ def test_a_finding_is_replayed_on_its_own_entry_of_a_matrix(versions, shard, lef
     ):
         list(FindingReplays(tmp_path / "findings", tmp_path, Console(quiet=True)).run(planned, shard, left_s))
     assert [call.args[0].server_version for call in replay.call_args_list] == replayed_on
-
-
-@pytest.mark.parametrize(
-    ("rounds", "seen", "once"),
-    [(5, "1 of 1", True), (1, "3 of 3", False), (5, "2 of 3", False), (5, "not tried", False)],
-)
-def test_one_clean_run_is_enough_only_for_a_reliable_story_with_rounds(rounds, seen, once, tmp_path):
-    (finding,) = night(tmp_path, Story().overlap(1).run(tmp_path))[1].new
-    file = tmp_path / "findings" / finding.id / "repro.yaml"
-    steps = "workload: {steps: [{client: 0, do: acquire}]}"
-    file.write_text(f"name: load\nplace: sim\n{steps}\nrepeat: {rounds}\nreproduces: {{seen: {seen}}}\n")
-    with mock.patch.object(run_or_test, "replay", side_effect=UserError("not here")) as replay:
-        list(FindingReplays(tmp_path / "findings", tmp_path, Console(quiet=True)).run([SuiteEntry(file)], (1, 1), None))
-    assert replay.call_args.kwargs["once"] is once

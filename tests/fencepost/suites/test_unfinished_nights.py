@@ -29,7 +29,7 @@ from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
-from tests.fencepost.typed import fencepost
+from tests.fencepost.typed import TINY, fencepost
 
 FULL = OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
@@ -163,3 +163,16 @@ class RepeatsTokensAndForgetsLocks(models.ElectionRepeatsTokens, models.KeepsLoc
 def test_an_open_bug_hides_no_other_in_a_search(model, first, search, tmp_path):
     assert search(models.ElectionRepeatsTokens, tmp_path / "store") == (1, ["new"])
     assert search(model, tmp_path / "store") == (1, ["new", first])
+
+
+@pytest.mark.parametrize("parent", ["", "load/2020-01-01T00-00-00Z"])
+def test_the_trials_of_a_killed_reduction_are_no_runs_and_gc_deletes_them(tmp_path, monkeypatch, parent):
+    trials = tmp_path / "store" / parent / ".trials-x"
+    (tmp_path / "story.yaml").write_text(TINY)
+    fencepost("run", "story.yaml", "--store", trials, cwd=tmp_path)
+    (trials / "latest/results.json").unlink()
+    assert json.loads(fencepost("runs", "--json", cwd=tmp_path).stdout)["runs"] == []
+    for is_alive in (True, False):
+        monkeypatch.setattr(Harness, "alive", lambda _, is_alive=is_alive: is_alive)
+        fencepost("gc", "--age", "1ms", "--delete", cwd=tmp_path)
+        assert trials.exists() is is_alive

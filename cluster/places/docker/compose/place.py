@@ -111,7 +111,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
                 service = self._project["services"][name := self._services[node]]
                 image = client.images.get(images.reference(service))
                 if str(image.id) not in (f"sha256:{known.sha256}" for known in self._subjects):
-                    self._subjects.append(node_image.subject(service.get("image", name), image))
+                    is_built = "build" in service and images.PREBUILT not in service
+                    context = Path(service["build"].get("context", ".")) if is_built else None
+                    self._subjects.append(node_image.subject(service.get("image", name), image, context))
                 # By ID, so that the recorded digest is the one that runs even if the tag moves.
                 service["image"] = image.id
                 service.pop("build", None)
