@@ -69,7 +69,7 @@ class Baseline:
 
     def _reports(self) -> list[Report]:
         own = self._findings() or [report for run in self.runs if run.violated for report in _reports_of(run)]
-        inherited = (Report(bug, self._path / bug.story) for bug in self._inherited)
+        inherited = (Report(bug, self._path / bug.story) for bug in self._inherited if not bug.withdrawn)
         first: dict[str, Report] = {}
         for report in (*own, *inherited):
             first.setdefault(report.bug.id, report)

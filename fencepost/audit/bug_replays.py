@@ -58,7 +58,7 @@ class BugReplays:
             repro_file.write(self.out / story_file, story)
             followed = self._followed(bug, story, report.file)
             # One run is a regression test. More are needed only to show that a bug is gone.
-            bug = self._replay(bug, followed, times=1 if report.bug.fate is Fate.FIXED else None)
+            bug = self._replay(bug, story, followed, times=1 if report.bug.fate is Fate.FIXED else None)
         except (ScenarioError, UserError) as problem:
             bug = structs.replace(bug, reason=f"not replayed: {problem}")
         except KeyboardInterrupt:
@@ -88,10 +88,10 @@ class BugReplays:
             return edits.Followed(edits.on_code_of(story, current))
         return edits.follow(story, origin, current)
 
-    def _replay(self, bug: EarlierBug, followed: edits.Followed, times: int | None) -> EarlierBug:
+    def _replay(self, bug: EarlierBug, story: Scenario, followed: edits.Followed, times: int | None) -> EarlierBug:
         if self.interrupted:
             raise UserError("the audit was interrupted")
-        withdrawn = structs.replace(bug, reason=f"no longer checked: {followed.edit}")
+        withdrawn = structs.replace(bug, reason=f"no longer checked: {followed.edit}", withdrawn=True)
         if (scenario := followed.scenario) is None:
             return withdrawn
         self.console.print(tables.row("replaying", bug.sentence), soft_wrap=True)
@@ -104,6 +104,9 @@ class BugReplays:
         self.entries += (entry_of(Path(bug.story), outcome, each_s) for outcome in failed)
         if replay.signal or replay.stopped:
             self._interrupt()
+        if replay.seen and not replay.conclusion and (known := story.reproduces) is not None:
+            rate = known.with_rate(known.seen + replay.seen, known.runs + replay.seen + replay.clean)
+            repro_file.write(self.out / bug.story, replace(story, reproduces=rate))
         fate, reason = self._fate(bug, replay)
         if followed.edit and fate is not Fate.REPRODUCED:
             return withdrawn

@@ -31,6 +31,8 @@ class EarlierBug(msgspec.Struct, frozen=True):
     runs: tuple[str, ...] = ()
     #: A second digest of that code, which a rebuilt image keeps.
     source: str = ""
+    #: Whether its scenario no longer tests it. Later audits then leave it out.
+    withdrawn: bool = False
 
     def describe(self) -> str:
         return f"{self.sentence} ({self.reason})"

@@ -180,6 +180,8 @@ def _edited_step(origin: Scenario, current: Scenario, bug: Reproduces) -> str:
             return f"the story no longer has {phrase(name)}"
         is_expectation = asserted.CLAIM in bug.checks and bug.step in ("", name)
         new = today[position]
+        if new.do == "acquire":  # its grant gets a name once a later step uses it
+            new = replace(new, grant=old.grant)
         if new != old and (is_expectation or _call(new) != _call(old)):
             return f"the story has changed at {phrase(name)}"
     return ""

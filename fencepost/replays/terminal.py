@@ -10,6 +10,7 @@ from rich.console import Console
 from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.evidence import Risk
+from fencepost.replays import reports
 from fencepost.replays.decision import RUNS_MAX, Replay, Result
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report import bug_entry
@@ -76,6 +77,8 @@ def caveats(replay: Replay) -> Iterator[str]:
         return
     if replay.evidence is not None and replay.clean < (needed := replay.evidence.runs_left(Risk.ONCE) or 0):
         yield f"so few runs may miss this bug; it needs --times {needed}"
+    if not reports.evidence(replay.outcomes[0].scenario, replay.bug).failures:
+        yield "this file has no recorded failure; it shows a fix only if it fails on the code that has the bug"
     if replay.untried:
         yield f"{replay.untried_assignments}; without --times, each does"
     for limit in replay.known_limits:

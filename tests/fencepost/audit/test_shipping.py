@@ -123,6 +123,16 @@ def test_the_findings_of_a_store_are_replayed(tmp_path):
     assert [(bug["id"], bug["fate"]) for bug in predicate["earlierBugs"]] == [(finding.parent.name, "reproduced")]
 
 
+@pytest.mark.slow
+def test_a_bug_whose_fault_was_withdrawn_warns_once(tmp_path):
+    wiping = LOAD.replace("lease: 500ms, hold: 100ms", "lease: 3s, hold: 2s")
+    (tmp_path / "load.yaml").write_text(wiping + "nemesis: [{fault: disk-wipe, target: all, at: 1s, for: 100ms}]")
+    assert fencepost("suite", "load.yaml", cwd=tmp_path).returncode == 1
+    code, predicate = audit(tmp_path / "first", LOAD + BASIC, "--baseline", tmp_path / "store")
+    assert (code, predicate["result"], fates(predicate)) == (0, "WARNED", ["not seen"])
+    assert fates(audit(tmp_path / "second", LOAD + BASIC, "--baseline", tmp_path / "first")[1]) == []
+
+
 @pytest.mark.parametrize(
     ("subject", "code"), [(LOCKD, 0), (__file__, 1), ("/nowhere", 254)], ids=["same", "other", "none"]
 )

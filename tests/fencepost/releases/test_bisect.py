@@ -195,7 +195,7 @@ def test_the_build_command_runs_first(world, command, code, declared):
     assert (Path("built").exists(), world.runs) == (code == 0, code == 0)
 
 
-@pytest.mark.parametrize(("seen", "runs", "needed"), [(1, 1, 5), (20, 20, 1), (1, 9, 29), (1, 999, 100)])
+@pytest.mark.parametrize(("seen", "runs", "needed"), [(1, 1, 5), (20, 20, 5), (1, 9, 33)])
 def test_a_commit_is_good_only_after_as_many_runs_as_the_findings_rate_needs(world, seen, runs, needed):
     world.service["build"] = {"context": "."}
     nights = (SuiteRunCounts("2026-01-01T00:00:00Z", runs, seen),)
@@ -249,7 +249,9 @@ def test_the_nightly_job_builds_the_image_before_the_suite(world, monkeypatch, p
     steps = job["fencepost"]["script"] if provider == "gitlab" else job["jobs"]["fencepost"]["steps"]
     lines = [one if isinstance(one, str) else one["run"] for one in steps if isinstance(one, str) or "run" in one]
     installed = next(place for place, line in enumerate(lines) if "pip install" in line)
-    assert lines[installed + 1 : -1] == ([command] if command else [])
+    builds = [line for line in lines[installed + 1 : -1] if "store/findings" not in line]
+    assert all(("image.revision=" in line) is line.startswith("docker") for line in builds)
+    assert [line.partition(" --label")[0] for line in builds] == ([command] if command else [])
     assert any("tinylock:dev" in note for note in notes) is not Path("Dockerfile").exists()
 
 

@@ -77,7 +77,7 @@ def test_a_case_that_failed_only_on_a_used_cluster_cannot_pass(repro, tmp_path, 
     repro([PASSED])
     case = tmp_path / "cases/cluster.kill"
     case.mkdir(parents=True)
-    (case / "repro.yaml").write_text("nodes: 3\nworkload: {steps: [{client: 0, do: acquire}]}")
+    (case / "repro.yaml").write_text("nodes: 3\nrepeat: 2\nworkload: {steps: [{client: 0, do: acquire}]}")
     failure = {"folder": "cases/cluster.kill", "repeatable": confirmed}
     (tmp_path / "test.json").write_text(json.dumps({"failures": [failure]}))
     assert fencepost("repro", case, cwd=tmp_path).returncode == code

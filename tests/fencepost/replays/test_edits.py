@@ -74,8 +74,8 @@ def test_edits_of_a_scenario_whose_bug_was_reduced(parsed, check, old, new, expe
     [
         ("[]", False),
         ("random", True),
-        ("[{fault: random, kinds: [pause]}]", False),
-        ("[{fault: random, kinds: [kill]}]", True),
+        ("[{fault: random, kinds: [pause], every: 2s, for: 1s}]", False),
+        ("[{fault: random, kinds: [kill], every: 2s, for: 1s}]", True),
     ],
 )
 def test_a_finding_of_an_earlier_release_needs_its_kinds_of_fault(parsed, faults, runs):
