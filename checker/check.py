@@ -19,6 +19,7 @@ from checker.claims import (
     log_messages,
     node_exits,
     replica_digests,
+    sight,
     unexpected_exceptions,
 )
 from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
@@ -111,6 +112,7 @@ def check(
         results = unseen_syncs.marked(results, timeline)
         warnings = (*history.warnings, *_exempted_overlaps(results, promises))
         warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
+        warnings += (*sight.warnings(sight.total(result.sight for result in results.values()), promises),)
         if node_exits.CLAIM in wanted:
             warnings += (*node_exits.notes(history.events, timeline, options.recovery_s_max),)
         if replica_digests.CLAIM in wanted and options.evidence is None:

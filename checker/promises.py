@@ -16,6 +16,8 @@ Fsync = Literal["always", "deferred"]
 ConnectsTo = Literal["assigned", "any"]
 Quorum = Literal["fixed", "shrinks"]
 OnLoss = Literal["continues", "exits"]
+Session = Literal["per-client", "per-connection", "per-lock"]
+OnDisconnect = Literal["ends", "keeps"]
 Event = Literal["restart", "failover", "minority"]
 
 
@@ -59,6 +61,10 @@ class Promises:
       None: not declared, which is judged like "fixed".
     - `on_loss`: a holder that may have lost its lock "continues", or "exits": it ends its process to stop its work.
       None: not declared, which is judged like "continues".
+    - `session`: which locks share a session: all of a client ("per-client"), those of one connection, whose every
+      request renews it ("per-connection"), or none ("per-lock"). None: not declared, which is judged like "per-lock".
+    - `on_disconnect`: when a connection closes, the server "ends" its session, or "keeps" it until its timeout.
+      None: not declared, which is judged like "ends".
     """
 
     tokens: Tokens = "none"
@@ -75,6 +81,8 @@ class Promises:
     fsync: Fsync | None = None
     quorum: Quorum | None = None
     on_loss: OnLoss | None = None
+    session: Session | None = None
+    on_disconnect: OnDisconnect | None = None
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -106,6 +114,9 @@ class Promises:
             _one_of("quorum", self.quorum, get_args(Quorum))
         if self.on_loss is not None:
             _one_of("on_loss", self.on_loss, get_args(OnLoss))
+        for name, values in (("session", Session), ("on_disconnect", OnDisconnect)):
+            if (declared := getattr(self, name)) is not None:
+                _one_of(name, declared, get_args(values))
         if self.shared and self.permits > 1:
             raise PromiseError("a lock is either a semaphore (permits) or a read-write lock (shared); found both")
 

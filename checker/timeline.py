@@ -21,6 +21,7 @@ import msgspec
 from checker.events import NEMESIS, Event
 from checker.intervals import IntervalIndex
 from checker.verdict import Fault
+from checker.witness_calls import TWO_LOCKS, WITNESS, Call, calls_in
 
 NANOSECONDS = 1_000_000_000
 
@@ -129,6 +130,9 @@ class Timeline:
     entries: frozenset[str] = frozenset()
     #: The parts of `starved`: a server's name, and from when to when (ns).
     starved_servers: tuple[tuple[str, int, int], ...] = ()
+    #: The calls that were made beside the workload, and how many connections a client had for two locks.
+    witnessed: tuple[Call, ...] = ()
+    connections: int | None = None
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -167,6 +171,13 @@ class Timeline:
     def _by_time(self) -> IntervalIndex[Fault]:
         return IntervalIndex(self.faults, lambda fault: (fault.start_s, inf if fault.end_s is None else fault.end_s))
 
+    @cached_property
+    def witnessed_by_key(self) -> Mapping[str, list[Call]]:
+        by_key: dict[str, list[Call]] = {}
+        for call in self.witnessed:
+            by_key.setdefault(call.key, []).append(call)
+        return by_key
+
     def busy_ns(self, start_ns: int, end_ns: int) -> int:
         """Return the nanoseconds of CPU starvation within the interval."""
         return sum(max(0, min(end, end_ns) - max(start, start_ns)) for start, end in self.busy)
@@ -200,6 +211,8 @@ class TimelineBuilder:
         self._nodes: int | None = None
         self._final: int | None = None
         self._entries: set[str] = set()
+        self._witnessed: list[Event] = []
+        self._connections: int | None = None
         for event in events:
             if event.process == NEMESIS:
                 self.add(event)
@@ -232,6 +245,10 @@ class TimelineBuilder:
             self._clients = max(0, _whole(value.get("clients")) or 0) or self._clients
             self._nodes = _whole(value.get("nodes")) or self._nodes
             self._final = event.index if value.get("name") == "final" else self._final
+        elif event.f == WITNESS:
+            self._witnessed.append(event)
+        elif event.f == TWO_LOCKS:
+            self._connections = _whole(value.get("connections"))
         elif event.f == "entry":
             self._entries.add(str(value.get("address")))
         elif event.f == "counters":
@@ -280,6 +297,8 @@ class TimelineBuilder:
             clocks=tuple(self._clocks),
             entries=frozenset(self._entries),
             unanswered=tuple(self._unanswered),
+            witnessed=tuple(calls_in(self._witnessed)),
+            connections=self._connections,
         )
 
 

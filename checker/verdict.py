@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -189,12 +189,28 @@ class Excused:
 
 
 @dataclass(frozen=True, slots=True)
+class Sight:
+    """How many grants were `challenged` after a fault, and for how many a second holder would have been `exempt`.
+
+    A session timeout or lease of `timeout_s` would have outlasted the outages that exempted them.
+    """
+
+    challenged: int = 0
+    exempt: int = 0
+    timeout_s: int = 0
+
+    @property
+    def judged(self) -> int:
+        return self.challenged - self.exempt
+
+
+@dataclass(frozen=True, slots=True)
 class ClaimResult:
     """The verdict on one claim, with its evidence.
 
     `findings` holds the first few; `numbers` counts them all. `judged` is the number of cases that the claim decided
     (None in results that did not count them). `exempted` counts the cases that it left out, by reason. `excused`
-    lists every one of those that would otherwise be a violation.
+    lists every one of those that would otherwise be a violation. `sight` has the counts of `checker.claims.sight`.
     """
 
     verdict: Verdict
@@ -203,6 +219,7 @@ class ClaimResult:
     judged: int | None = None
     exempted: Mapping[str, int] = field(default_factory=dict)
     excused: tuple[Excused, ...] = ()
+    sight: Mapping[str, Sight] = field(default_factory=dict)
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -212,6 +229,7 @@ class ClaimResult:
             "judged": self.judged,
             "exempted": dict(self.exempted),
             **({"excused": [one.to_dict() for one in self.excused]} if self.excused else {}),
+            **({"sight": {kind: asdict(one) for kind, one in self.sight.items()}} if self.sight else {}),
         }
 
 

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Literal, Protocol
@@ -131,6 +131,8 @@ class Nemesis:
         self.replacement = LeaderReplacement(place.nodes)
         #: Called with each fault that `for` ends before any of its `until` events.
         self.on_outlasted: Callable[[PlannedFault], object] = lambda _: None
+        #: Awaited before each injection, so that the evidence of an earlier fault can be collected first.
+        self.before_fault: Callable[[], Awaitable[None]] | None = None
 
     @property
     def active(self) -> Sequence[ActiveFault]:
@@ -185,6 +187,8 @@ class Nemesis:
 
     async def inject(self, planned: PlannedFault) -> Fault | None:
         """Inject a fault now, whatever its times. Return None if it was skipped."""
+        if self.before_fault is not None:
+            await self.before_fault()
         async with self._turn(self._injectors[planned.spec.fault]):
             return await self._inject(planned)
 
@@ -261,6 +265,8 @@ class Nemesis:
         late_ns = self._clock() - self._started_ns - planned.start_ns if planned.spec.when is not None else 0
         await self._await_named_clients(planned.spec)
         async with self._in_order(planned):
+            if self.before_fault is not None and planned.spec.when is None and not planned.spec.waits_for:
+                await self.before_fault()
             async with self._turn(injector):
                 leader = self.replacement.leader
                 fault = await self._inject(planned)

@@ -192,6 +192,15 @@ class Interpreter:
         self._dispatcher.notify(self._clock(), event)
         self._inbox.wakeup.set()
 
+    def supervise(self, admits: Callable[[Op], bool], on_event: Callable[[Event], object]) -> None:
+        """Postpone each op until `admits` returns true for it, and pass the clients' events to `on_event`."""
+        self._dispatcher.admits = admits
+        self._dispatcher.on_event = on_event
+
+    def wake(self) -> None:
+        """Poll the generator and the postponed ops again."""
+        self._inbox.wakeup.set()
+
     def stop(self) -> None:
         """End the current `run` soon, and make every later one return immediately."""
         self._stopped = True
@@ -246,6 +255,9 @@ class Interpreter:
         self._inbox.wakeup.set()
 
     def _give_up_grants(self, thread: int, why: str = KILLED) -> None:
+        if thread in self._dispatcher.postponed:  # its generator takes the thread's next event for that op's
+            self._dispatcher.invoke_postponed(thread, self._clock())
+            self._dispatcher.complete(thread, Outcome("fail", error=NOT_CONNECTED), self._clock())
         for release in self._grants.pop(thread, ()):
             self._dispatcher.give_up(release, why, self._clock())
         self._holding.discard(thread)
@@ -269,6 +281,10 @@ class Interpreter:
             self._workers[thread].node = node
 
     def calling(self) -> Collection[int]:
+        """Return the threads that have an open or a postponed call."""
+        return self._dispatcher.outstanding.keys() | self._dispatcher.postponed.keys()
+
+    def calling_now(self) -> Collection[int]:
         """Return the threads that have an open call."""
         return self._dispatcher.outstanding.keys()
 

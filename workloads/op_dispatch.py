@@ -7,7 +7,7 @@ record the same history for the same answers.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Protocol
 
 import msgspec
@@ -65,6 +65,10 @@ class Dispatcher:
         self._resting: list[tuple[int, int]] = []  # (until, thread), a heap
         self._generator: Generator | None = None
         self._frozen: frozenset[int] = frozenset()
+        #: The ops that the generator has handed over, but that were not admitted yet, by thread.
+        self.postponed: dict[int, Op] = {}
+        self.admits: Callable[[Op], bool] = lambda _: True
+        self.on_event: Callable[[Event], object] = lambda _: None
 
     @property
     def outstanding(self) -> Mapping[int, Op]:
@@ -91,6 +95,7 @@ class Dispatcher:
     def start(self, generator: Generator) -> None:
         """Take ops from `generator` from now on."""
         self._generator = generator
+        self.postponed.clear()
 
     def poll(self, now: int) -> Invocation | Wait | None:
         """Return the next invocation or wait; None if the generator is exhausted, although ops may still be open.
@@ -99,19 +104,38 @@ class Dispatcher:
         """
         while self._resting and self._resting[0][0] <= now:
             self._free = (*self._free, heapq.heappop(self._resting)[1])
-        if self._generator is None:
-            return None
-        answer, self._generator = self._generator.op(self._context(now))
+        for thread, op in self.postponed.items():
+            if thread not in self._frozen and self.admits(op):
+                return self.invoke_postponed(thread, now)
+        answer = self._next_admitted(now)
         if answer is None:
-            self._generator = None
-            return None
+            return Wait() if self.postponed else None
         if isinstance(answer, Op):
             return self._invoke(answer, now)
         if self._resting:
             answer = earliest(answer, Wait(self._resting[0][0]))
-        if answer.until_ns is None and not self._open and not self._frozen:
+        if answer.until_ns is None and not (self._open or self._frozen or self.postponed):
             raise WorkloadError("the workload is deadlocked: it waits for an event, but no operation is open")
         return answer
+
+    def _next_admitted(self, now: int) -> Op | Wait | None:
+        while self._generator is not None:
+            answer, self._generator = self._generator.op(self._context(now))
+            if answer is None:
+                self._generator = None
+            if not isinstance(answer, Op):
+                return answer
+            if answer.thread not in self._awake():
+                raise WorkloadError(
+                    f"the workload assigned an operation to thread {answer.thread}, which is not free: {answer}"
+                )
+            if self.admits(answer):
+                return answer
+            self.postponed[answer.thread] = answer
+        return None
+
+    def invoke_postponed(self, thread: int, now: int) -> Invocation:
+        return self._invoke(self.postponed.pop(thread), now)
 
     def complete(self, thread: int, outcome: Outcome, now: int, *, rest_ns: int = 0) -> Event:
         """Record the outcome of the thread's open op, and free the thread after `rest_ns`.
@@ -150,7 +174,9 @@ class Dispatcher:
                 f"client-{op.thread % self._clients}", type, op.f, key=op.key, value=value, error=error
             )
             return msgspec.structs.replace(event, process=process)
-        return self._record(process, type, op.f, key=op.key, value=value, error=error, node=node)
+        event = self._record(process, type, op.f, key=op.key, value=value, error=error, node=node)
+        self.on_event(event)
+        return event
 
     def retire(self, thread: int) -> None:
         """Give the thread its next process number."""
@@ -158,8 +184,6 @@ class Dispatcher:
         self._processes = (*before, self._processes[thread] + len(self._threads), *after)
 
     def _invoke(self, op: Op, now: int) -> Invocation:
-        if op.thread not in self._awake():
-            raise WorkloadError(f"the workload assigned an operation to thread {op.thread}, which is not free: {op}")
         process = self._processes[op.thread]
         event = self._write(op, "invoke", op.value)
         place = self._free.index(op.thread)
@@ -177,7 +201,7 @@ class Dispatcher:
         return Context(now, self._threads, self._awake(), self._processes)
 
     def _awake(self) -> tuple[int, ...]:
-        """Return the threads that are free and not paused."""
-        if not self._frozen:
+        """Return the threads that are free, not paused, and without a postponed op."""
+        if not (self._frozen or self.postponed):
             return self._free
-        return tuple(thread for thread in self._free if thread not in self._frozen)
+        return tuple(thread for thread in self._free if thread not in self._frozen and thread not in self.postponed)

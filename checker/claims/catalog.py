@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 from checker.claims import (
@@ -32,6 +33,7 @@ from checker.claims import (
     renewing_checks,
     replica_agreement,
     semaphore_permits,
+    sight,
     slow_service,
     sole_holder,
     unexpected_exceptions,
@@ -63,7 +65,9 @@ def _mutual_exclusion(case: Case) -> ClaimResult:
     timeline = case.exemptions.overlap_timeline
     decide = partial(claim.check, history, case.narrator, timeline, ordered=ordered, prefilter=case.prefilter)
     found = partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
-    return checks.explained(claim.with_exemptions(history, case.exemptions, decide, found))
+    result = checks.explained(claim.with_exemptions(history, case.exemptions, decide, found))
+    findings = tuple(claim.with_witness(finding, history, case.exemptions) for finding in result.findings)
+    return replace(result, findings=findings, sight=sight.measure(history, case.exemptions))
 
 
 def _recovery(case: Case) -> ClaimResult:

@@ -80,6 +80,17 @@ def with_exemptions(
     return replace(result, judged=(result.judged or 0) - len(excused), exempted=exempted, excused=tuple(excused))
 
 
+def with_witness(found: Finding, history: History, exemptions: Exemptions) -> Finding:
+    """Return a finding of two holders with the evidence, if any, that the first grant had not expired."""
+    if "holder" not in found.data or found.key is None:
+        return found
+    holder = next(call for call in history.by_key[found.key] if call.index == found.data["holder"])
+    if (sign := exemptions.outlived_rival(holder)) is None:
+        return found
+    message = f"{found.message}\n{sign.describe()}" if found.verdict is Verdict.INVALID else found.message
+    return replace(found, message=message, data={**found.data, "witness": sign.to_dict()})
+
+
 def grant_counts(history: History, terms: LeaseTerms) -> tuple[int, int]:
     """Return the number of acknowledged grants, and how many of them have no known lease."""
     grants = [one for one in history.operations if one.f == "acquire" and one.outcome == "ok" and one.settled is None]

@@ -17,11 +17,14 @@
   explains the open call (`checker.faults.open_calls`).
 - An acquire that raised during a fault may be delivered after it. Even if the exception is declared to have no effect,
   the service needs a moment to take back a grant that nobody is waiting for.
+- A witness's call that failed, or its last refusal, may have left an entry. Its process is then ended, so the entry
+  lasts for one lifetime.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import zip_longest
 from typing import NamedTuple
 
 from checker.bounds import GRACE_NS, SETTLE_NS
@@ -34,6 +37,7 @@ from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_stray
 from checker.operations import LOST, Operation, confirms_hold, refused, wait_end
 from checker.timeline import NANOSECONDS
+from checker.witness_calls import Answer
 
 
 class Span(NamedTuple):
@@ -57,7 +61,22 @@ def spans_of_key(operations: Sequence[Operation], time: DisturbedTime, late_s_ma
 
 def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> list[Span]:
     """Return the periods in which each possibly granted acquire may have held the key, in order of their start."""
-    return sorted(_spans(operations, exemptions, late_s_max), key=lambda span: span.start)
+    spans = (*_spans(operations, exemptions, late_s_max), *_of_witnesses(operations, exemptions))
+    return sorted(spans, key=lambda span: span.start)
+
+
+def _of_witnesses(operations: Sequence[Operation], exemptions: Exemptions) -> Iterator[Span]:
+    """Yield the periods in which witnesses may have held the key, each under the acquire that preceded it."""
+    calls = exemptions.timeline.witnessed_by_key.get(operations[0].key, ()) if operations else ()
+    for call, following in zip_longest(calls, calls[1:]):
+        earlier = [one for one in operations if one.f == "acquire" and one.invoke.time <= call.began]
+        if not earlier:
+            continue
+        end = call.ended
+        if call.answer is Answer.ERROR or (following is None and call.f == "acquire"):
+            life = latest_expiry_ns(exemptions.promises, earlier[-1].lease_ns) + GRACE_NS
+            end = exemptions.expires_by(earlier[-1], exemptions.impacts.delivered_by(earlier[-1], end), life)
+        yield Span(call.began, end, earlier[-1])
 
 
 def _spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:

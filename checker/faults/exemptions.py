@@ -4,13 +4,14 @@ A fault exempts a grant only if it could have ended it under the lock's promises
 
 1. *Reach.* It destroyed state that the lock does not promise to keep. Or the lock depends on a live client, and the
    history shows that this holder could not be served (`checker.faults.client_contact`).
-2. *Size.* It closed the connection of a session, or it lasted for a quarter of the lease or session timeout.
+2. *Size.* It closed a connection with which a session ends, or lasted for a quarter of the lease or session timeout.
 3. *Order.* It was not over before the lock was granted. A fault during the wait does not exempt the grant.
 4. *Bound.* The loss followed within the lease or session timeout. A history shows a loss only when a client next asks
    for the lock, so a later sign of it is accepted if the fault was sure to end the grant. A grant that was seen alive
    after the bound has survived the fault. An outage of all servers for a whole timeout is sure, and gets a second one.
 5. *Loss.* The holder's server did not honour the grant afterwards. A grant that it did honour had not ended.
 6. *Write.* The acquire did not write to the lock afterwards. If it did, and reported success, it held the lock then.
+7. *Witness.* Nothing shows that the grant or its session outlived a rival's grant (`checker.faults.session_evidence`).
 
 An explanation that is possible but lacks evidence, such as CPU starvation, is a *doubt*. What only a doubt explains is
 `unknown`.
@@ -40,6 +41,7 @@ from checker.faults.known_limits import (
     SERVER_LOSS,
     STATE_LOSSES,
 )
+from checker.faults.session_evidence import SAFE_SILENCE, SessionEvidence, Sign, Source
 from checker.faults.tolerated_faults import ToleratedFaults
 from checker.intervals import IntervalIndex, Postponements, between, indexed
 from checker.lock.grant_intervals import LeaseTerms
@@ -60,10 +62,13 @@ STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-los
 SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
 HONOURED, LATE_WRITE = "honoured", "late-write"
 NO_EXPIRY, OTHER_CLOCK = "no-expiry", "other-clock"
+LAGGING_NODE = "lagging-node"
 #: A finding gets the first doubt that explains it, so starvation is named only if nothing else does.
 UNCERTAIN_CAUSES = {
     HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
     " wrong; if a release succeeds even without the lock, list `answers` as unpromised",
+    LAGGING_NODE: "a node refused the lock until the first holder released it, so both held it unless that node was"
+    " lagging; ask it repeatedly before that release",
     LATE_WRITE: "an acquire wrote to the server after a fault and then succeeded, so both held the lock if that write"
     " was to the lock; let the adapter's `release` or `held` report a lost lock",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
@@ -196,6 +201,10 @@ class Exemptions:
     def _contact(self) -> Contact:
         return Contact(self.impacts, self.timeline, self._operations, pinned=self.promises.connects_to == "assigned")
 
+    @cached_property
+    def _sessions(self) -> SessionEvidence:
+        return SessionEvidence(self.promises, self.timeline, self._operations, self.impacts)
+
     def judge(self, check: Callable[[LeaseTerms], ClaimResult]) -> ClaimResult:
         """Return the result of `check`, with an `unknown` finding for all that only an unproven exemption explains."""
         result = check(self.terms)
@@ -220,6 +229,22 @@ class Exemptions:
     def ended_by(self, grant: Operation, by: int) -> Threat | None:
         """Return the fault that may have ended the grant by the time `by` (ns); None if none can have."""
         return next((one for one in self._of(grant) if one.doubt is None and one.start <= by), None)
+
+    def outlived_rival(self, grant: Operation) -> Sign | None:
+        """Return the sign that a grant had not expired when a rival got its key; None without a rival or a sign."""
+        rival = self._keys[grant.key].rival(grant) if self._connected else None
+        return None if rival is None else self._sessions.after(grant, completed(rival))
+
+    def would_exempt(self, grant: Operation, time: int) -> Threat | None:
+        """Return the fault that would exempt a second holder at `time` (ns), had the grant been gone by then."""
+        threat = self.ended_by(grant, time)
+        if threat is None or _loses_state(threat):
+            return threat
+        return None if self._sessions.session_outlived(grant, time) else threat
+
+    def silence_ns(self, threat: Threat, grant: Operation) -> int:
+        """Return for how long a lost contact kept the grant's holder from its servers."""
+        return max(threat.end, threat.resumed) - threat.start + self._margin_ns(grant)
 
     def feared_lost(self, grant: Operation, time: int) -> Threat | None:
         """Return why a holder may take its grant for lost at `time` (ns), if possible a cause that is not in doubt.
@@ -368,11 +393,25 @@ class Exemptions:
             if honoured is None or written is None:
                 honoured = self._honoured_until(grant) if self._connected else (-FOREVER, -FOREVER)
                 written = self._written_until(grant) if self._connected else (-FOREVER, -FOREVER)
-            parts = _not_before(bounded, *honoured, HONOURED)
+            parts = (
+                late for part in self._witnessed(bounded, grant) for late in _not_before(part, *honoured, HONOURED)
+            )
             for one in (later for part in parts for later in _not_before(part, *written, LATE_WRITE)):
                 yield one
                 if one.doubt is None:
                     until = min(until, one.start)
+
+    def _witnessed(self, threat: Threat, grant: Operation) -> Iterable[Threat]:
+        """Return the threat, unless the grant lasted until its release, and not before its session was last alive.
+
+        A proof that a lagging node could explain outweighs only a threat that is unlikely to have ended the grant.
+        """
+        if (sign := self.outlived_rival(grant)) is None or _loses_state(threat):
+            return [threat]
+        is_brief = self.silence_ns(threat, grant) < SAFE_SILENCE * self._margin_ns(grant) / RENEWED_WITH_LEFT
+        if sign.proof.firm or threat.doubt or (is_brief and threat.reason != CLOSED):
+            return [] if sign.source is Source.GRANT else _not_before(threat, sign.proof.alive_at, 0, LAGGING_NODE)
+        return [threat] if threat.sure else _not_before(threat, 0, sign.proof.alive_at, LAGGING_NODE)
 
     def _threats_to_client(self, grant: Operation) -> IntervalIndex[Threat]:
         client = (self.impacts.client(grant), grant.node, grant.lease_ns) if self._connected else None
@@ -437,6 +476,10 @@ class Exemptions:
         return any(between(self.elections, outage.start, outage.end + SETTLE_NS, lambda election: election[1]))
 
     @property
+    def _ends_on_disconnect(self) -> bool:
+        return self.promises.lease == "session" and self.promises.on_disconnect != "keeps"
+
+    @property
     def _timeout_assumed(self) -> bool:
         return self.promises.lease == "session" and self.promises.session_timeout_s is None
 
@@ -459,7 +502,7 @@ class Exemptions:
             elif one.kind == PEER_OUTAGE and one.end - one.start >= margin:
                 yield Threat(one.start + margin, one.end, NO_QUORUM, granted_by=one.heals)
         for one, _, _ in interruptions:
-            if promises.lease == "session" and one.closes:
+            if self._ends_on_disconnect and one.closes:
                 sure = "restart" not in promises.survives
                 yield Threat(one.start, one.end, CLOSED, sure, resumed=self._resumed([one]))
         for start, end in silences((one.impact for one in interruptions), margin):
@@ -499,7 +542,7 @@ class Exemptions:
         ]
         for one in elsewhere:
             if (
-                session
+                self._ends_on_disconnect
                 and one.closes
                 and (
                     self._hits_leader(one)
@@ -614,9 +657,13 @@ class Exemptions:
         return {key: KeyEvidence(operations) for key, operations in by_key.items()}
 
 
+def _loses_state(threat: Threat) -> bool:
+    return threat.reason in STATE_LOSSES or threat.reason == POWER_LOSS
+
+
 def _not_before(threat: Threat, surely: int, perhaps: int, doubt: str) -> Iterator[Threat]:
     """Yield the threat, which cannot have ended a grant that was `surely` or `perhaps` in force at a later time."""
-    if threat.reason in STATE_LOSSES or threat.reason == POWER_LOSS:
+    if _loses_state(threat):
         yield threat
         return
     if max(threat.start, surely) < perhaps:

@@ -50,6 +50,12 @@ class KeyEvidence:
         signs += [one for one in meanwhile if one.process != grant.process and self._holds_at(one, grant.end)]
         return min(map(completed, signs), default=FOREVER)
 
+    def rival(self, grant: Operation) -> Operation | None:
+        """Return the next grant, if another caller got it before this one was released."""
+        following = bisect_right(self._grants, grant.end, key=lambda one: one.end)
+        rivals = (one for one in self._grants[following : following + 1] if one.process != grant.process)
+        return next((one for one in rivals if self._holds_at(grant, one.end)), None)
+
     def _holds_at(self, grant: Operation, position: int) -> bool:
         return not any(one.f == "release" and one.index < position for one in self._uses.get(grant.index, ()))
 

@@ -126,6 +126,8 @@ class LibraryClients:
         self.serial = False
         #: The clients that start an interpreter of their own, although the others are forks.
         self.unforked: set[str] = set()
+        #: The clients that start only when they are first connected to. The others are not told of them.
+        self.standby: set[str] = set()
         #: Called with the name of each client whose process ends by itself, and with an account of that.
         self.on_exit: Callable[[str, str], object] = lambda *_: None
 
@@ -185,7 +187,7 @@ class LibraryClients:
                 await self._reaper.start()
         except OSError as problem:
             raise PlaceError(f"the clients' processes could outlive the harness: {problem}") from problem
-        await all_of(self._start(name) for name in servers)
+        await all_of(self._start(name) for name in servers if name not in self.standby)
 
     async def connect(self, name: str, timeout: float) -> LibraryClient:
         """Return a client for the named process. Raises NodeUnreachable while there is no such process.
@@ -214,7 +216,8 @@ class LibraryClients:
         process.on_exit = lambda account: self.on_exit(name, account)
         if not self.shifts_clocks:
             process.acquires_to_watch = 0
-        server = self._servers[name].plain(name, self._servers, self._folder)
+        clients = [client for client in self._servers if client == name or client not in self.standby]
+        server = self._servers[name].plain(name, clients, self._folder)
         try:
             if self.adapter.program is None:
                 await self._open_adapter(process, server)
@@ -368,7 +371,9 @@ class LibraryClients:
 
     async def use_lease(self, lease_s: float) -> None:
         """Restart the clients whose adapters were given another `server.lease_s`. Raises PlaceError."""
-        names = [name for name, server in self._servers.items() if server.lease_s != lease_s]
+        names = [
+            name for name, server in self._servers.items() if server.lease_s != lease_s and name in self._processes
+        ]
         self._servers = {name: replace(server, lease_s=lease_s) for name, server in self._servers.items()}
         await self.kill(names)
         await self.restart(names)
@@ -386,6 +391,10 @@ class LibraryClients:
         """Return the nodes to which the client has a connection now."""
         peers = connections.peers(self._processes[name].pids())
         return [node for node, address in self._servers[name].nodes.items() if address in peers]
+
+    def connection_count(self, name: str) -> int:
+        """Return how many TCP connections the client has now."""
+        return len(connections.established(self._processes[name].pids()))
 
     async def discard(self, name: str) -> None:
         """Replace the client's process. If the new one does not start, `connect` tries again."""
@@ -507,6 +516,11 @@ class LibraryClient:
     def gone(self) -> bool:
         """Whether the client's process has ended, or will be killed when this client is closed."""
         return not self._process.usable
+
+    @property
+    def is_hung(self) -> bool:
+        """Whether the client's process still runs, but has become unusable in a call."""
+        return self._process.doomed and bool(self._process.pids())
 
     def kill_on_close(self) -> None:
         """Make `close` kill the process."""

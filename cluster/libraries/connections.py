@@ -16,10 +16,15 @@ _ESTABLISHED = "01"
 
 def peers(pids: Iterable[int]) -> set[Address]:
     """Return the IPv4 addresses to which the processes are connected; none without /proc."""
-    found: set[Address] = set()
+    return set(established(pids))
+
+
+def established(pids: Iterable[int]) -> list[Address]:
+    """Return the remote address of each of the processes' connections."""
+    found: list[Address] = []
     for pid in pids:
         with contextlib.suppress(OSError):  # the process has ended
-            found.update(_peers(Path(f"/proc/{pid}")))
+            found.extend(_peers(Path(f"/proc/{pid}")))
     return found
 
 

@@ -6,6 +6,7 @@ import base64
 import json
 from collections.abc import Mapping, Sequence
 from functools import cached_property
+from types import MappingProxyType
 from typing import Any
 
 from cluster.systems.base import (
@@ -41,6 +42,7 @@ def _post(path: str, body: Mapping[str, object], token: str = "") -> bytes:
 
 class Etcd(Server):
     name = "etcd"
+    limits = MappingProxyType({"on_disconnect": "keeps"})
     node_counts = NodeCounts(3)
     tells_addresses = True
     features = frozenset({Feature.PORTS, Feature.DATA, Feature.NO_WALL_CLOCK})

@@ -53,7 +53,7 @@ exec "$@"
 class ZooKeeper(Server):
     name = "zookeeper"
     #: A session ends at the first tick after its timeout, and a tick may be half as long as the timeout.
-    limits = MappingProxyType({"expiry_factor": 1.5})
+    limits = MappingProxyType({"expiry_factor": 1.5, "session": "per-connection", "on_disconnect": "keeps"})
     node_counts = NodeCounts(3)
     tells_addresses = True
     features = frozenset({Feature.PORTS, Feature.DATA, Feature.NO_WALL_CLOCK})

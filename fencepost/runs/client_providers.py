@@ -17,6 +17,7 @@ from cluster.systems.base import Address, LockClient, System, client_nodes
 from cluster.systems.server import access_of
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.time_budgets import LIBRARY_BUDGET_S, PhaseError, bounded
+from fencepost.runs.witness import assembly
 from fencepost.scenario import Scenario, adapters, fault_plan, story
 from fencepost.scenario.model import addresses as addresses_of
 from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
@@ -46,6 +47,8 @@ class ClientProvider:
         self.call_timeout_s: float | None = self._timeout_s
         #: By node: a client outside the workload, whose grant shows that the node serves.
         self.probers: dict[str, str] = {}
+        #: By node: the client of the run's witness, if it has one.
+        self.witnesses: dict[str, str] = {}
 
     def version(self, server_version: str) -> str | None:
         """Return the version of the code under test."""
@@ -109,7 +112,11 @@ class LibraryProvider(ClientProvider):
         ids = dict(zip(self._scenario.node_names(), places.node_names(self._scenario.nodes), strict=True))
         extra = range(workload.clients, workload.clients + len(nodes)) if self._needs_probers() else ()
         self.probers = {nodes[thread % len(nodes)]: client_name(thread) for thread in extra}
-        for thread in (*range(workload.clients), *extra):
+        first = workload.clients + len(extra)
+        standby = range(first, first + len(nodes)) if assembly.is_needed(self._scenario) else ()
+        self.witnesses = {nodes[thread % len(nodes)]: client_name(thread) for thread in standby}
+        self.processes.standby = set(self.witnesses.values())
+        for thread in (*range(workload.clients), *extra, *standby):
             addresses = {node: self._route(thread, node) for node in nodes}
             routes = {name: self._route(thread, name) for name in labels}
             servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, lease_s, access, routes, ids)

@@ -38,6 +38,7 @@ from checker.error_reasons import Reason
 from checker.faults.traits import traits
 from checker.history import NEMESIS, Event
 from checker.operations import Operation, operation_of, refused
+from checker.witness_calls import WITNESS
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
 from fencepost.runs.service_check import ServiceCheck, has_worked
@@ -172,6 +173,8 @@ class FinalPhase:
                 self._observe(operation_of(event.process, self._invokes.pop(event.process), event), event)
         elif isinstance(event.process, int) and event.f in self._spec.asks and event.type != "invoke":
             self._answered[event.process % self._spec.clients, event.f] = has_worked(event)
+        elif event.f == WITNESS and event.key in self._last_acquire:
+            self._orphan(self._last_acquire[event.key])  # a witness may leave an entry that has to expire
         return event
 
     def _observe(self, call: Operation, answer: Event) -> None:

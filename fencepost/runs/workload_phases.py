@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from typing import Any
 
@@ -36,6 +36,8 @@ from fencepost.runs.time_budgets import (
     recovery_budget_s,
 )
 from fencepost.runs.walk_driver import WalkDriver
+from fencepost.runs.witness import assembly
+from fencepost.runs.witness.witness import Witness
 from fencepost.scenario import Scenario, adapters, fault_plan, story
 from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.cluster_monitor import Monitor
@@ -141,10 +143,14 @@ class RecordedPhases:
             clock_bound=_clock_bound(scenario),
             simulated=not real,
         )
+        self._witness: Witness | None = None
+        if (processes := service.clients.processes) and (witnesses := service.clients.witnesses):
+            seen = record if self._rounds is None else self._rounds.record
+            self._witness = assembly.attach(scenario, processes, witnesses, self._clients, self._nemesis, seen, clock)
         self._director: Director | None = None
         if directed:
             parts = self._clients, self._nemesis, signals
-            self._director = Director(scenario, service, *parts, record, round_check.is_violated)
+            self._director = Director(scenario, service, *parts, record, round_check.is_violated, self._witness)
         interval_s, on_leader = service.clients.monitor_interval_s, self._nemesis.replacement.see
         self._monitor = Monitor(place, record=record, interval_s=interval_s, on_leader=on_leader)
         # A simulated node cannot exit unnoticed, and polls would change the order of its events.
@@ -181,9 +187,13 @@ class RecordedPhases:
         loss = asyncio.create_task(place_health.wait_for_loss(place if self._owns_nodes else None), name="loss")
         loss.add_done_callback(self._on_place_lost)
         try:
+            if self._witness is not None:
+                await self._unless_stopped(self._witness.begin())
             await self._main()
             if self._continuing:
                 await self._recovery()
+            if self._continuing and self._witness is not None:
+                await self._unless_stopped(self._witness.conclude(self._served_clients()))
             if self._continuing and not self._story_failed:
                 await self._final()
             if self._continuing and self._replicas is not None:
@@ -200,6 +210,8 @@ class RecordedPhases:
             for watch in watches:
                 watch.cancel()
             await asyncio.wait({*watches, loss}, timeout=SLACK_S)
+            if self._witness is not None and (problem := await self._witness.close()) is not None:
+                self._problems += _messages(problem)
             if processes:
                 processes.on_exit = lambda *_: None
             await self._finish()
@@ -213,6 +225,8 @@ class RecordedPhases:
         event = self._record(*fields, **named)
         if follower := self._director or self._narrator:
             follower.see(event)
+        if self._witness is not None:
+            self._witness.see(event)
         return event
 
     def _client_exited(self, client: str, account: str) -> None:
@@ -365,11 +379,25 @@ class RecordedPhases:
         self._record(NEMESIS, "info", "ready", value=value)
         self._serving = [node for node in nodes if node not in ready.missing]
 
+    def _served_clients(self) -> list[int]:
+        return [thread for thread in self._clients.threads if self._clients.node(thread) in self._serving]
+
+    async def _unless_stopped(self, work: Coroutine[Any, Any, None]) -> None:
+        """Await the witness's work, each call of which is bounded, or cancel it when the run is stopped."""
+        task = asyncio.create_task(work, name="witness")
+        stop = asyncio.create_task(self._until_stopped())
+        try:
+            await asyncio.wait({task, stop}, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            stop.cancel()
+            task.cancel()
+            await self._end_of(task, DRAIN_S + SLACK_S, "the witness did not finish")
+
     async def _final(self) -> None:
         self._phase("final")
         for proxy in self._wiretap.proxies.values():  # clients now take turns, so there is no race to widen
             proxy.end_latency()
-        threads = [thread for thread in self._clients.threads if self._clients.node(thread) in self._serving]
+        threads = self._served_clients()
         if not threads:
             return  # no node is serving
         if self._director is None:

@@ -236,6 +236,8 @@ def _promises(item: Item) -> dict[str, Any]:
         "fsync": one_of(get_args(promises.Fsync)),
         "quorum": one_of(get_args(promises.Quorum)),
         "on_loss": one_of(get_args(promises.OnLoss)),
+        "session": one_of(get_args(promises.Session)),
+        "on_disconnect": one_of(get_args(promises.OnDisconnect)),
         "fair": Item.boolean,
         "shared": Item.boolean,
     }

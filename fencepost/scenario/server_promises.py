@@ -18,6 +18,8 @@ from fencepost.scenario.model import Scenario
 
 #: The promises that depend on the servers, rather than on the client.
 INHERITED = ("survives", "clock", "expiry_factor", "connects_to", "fsync")
+#: Those that are inherited only under `lease: session`.
+_OF_SESSIONS = ("session", "on_disconnect")
 _SINGLE_SERVER = "the default for a single server"
 
 Declaration = tuple[str, Mapping[str, Any]]
@@ -26,7 +28,8 @@ Declaration = tuple[str, Mapping[str, Any]]
 def completed(scenario: Scenario, declared: Mapping[str, Any]) -> dict[str, Any]:
     """Return the promises `declared` by the scenario's adapter or system, with the missing INHERITED ones added."""
     sources = _declarations(scenario, declared)
-    inherited = {name: said[name] for _, said in reversed(sources) for name in INHERITED if name in said}
+    names = (*INHERITED, *_OF_SESSIONS) if declared.get("lease") == "session" else INHERITED
+    inherited = {name: said[name] for _, said in reversed(sources) for name in names if name in said}
     return {**declared, **inherited, "declared_by": next(who for who, said in sources if "survives" in said)}
 
 

@@ -17,6 +17,7 @@ from fencepost.runs.stories.narrator import Narrator, Record
 from fencepost.runs.stories.round import Means, Round
 from fencepost.runs.stories.seats import RETRY_S, Seats
 from fencepost.runs.stories.tally import Tally
+from fencepost.runs.witness.witness import Witness
 from fencepost.scenario import Scenario, fault_plan, story
 from nemesis import elections
 from nemesis.nemesis import Nemesis
@@ -44,7 +45,9 @@ class Director:
         signals: Signals,
         record: Record,
         is_violated: Callable[[], bool],
+        witness: Witness | None = None,
     ) -> None:
+        self._witness = witness
         self._scenario = scenario
         self._clients = clients
         self._record = record
@@ -125,6 +128,10 @@ class Director:
         self._tally.add(narrator.why, unlucky=round.unlucky, stalled=round.stalled)
         self.failed = narrator.wrong
         await means.nemesis.heal_all()
+        if self._witness is not None:  # the next round may replace the holders' processes
+            self.stage.script = self._witness.releases(busy=[*self._loaded, *self._clients.calling()])
+            self._clients.wake()
+            await self._witness.settled()
         is_last = self._tally.is_over
         self._showed_bug = self.failed or (not is_last and self._is_violated())
         # A load goes on until the nodes are back, because its last calls show what they have lost.
