@@ -19,7 +19,15 @@ from functools import cached_property
 from checker.bounds import FREE_NS, GRACE_NS, OVERRUN_NS
 from checker.claims import fencing, leases, sole_holder
 from checker.claims.catalog import EXCLUSION
-from checker.faults.exemptions import NO_EXPIRY, OTHER_CLOCK, Exemptions, Threat, doubted, latest_expiry_ns
+from checker.faults.exemptions import (
+    NO_EXPIRY,
+    OTHER_CLOCK,
+    SLEEPING_WAITER,
+    Exemptions,
+    Threat,
+    doubted,
+    latest_expiry_ns,
+)
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.faults.known_limits import LEFTOVER, LIMITS, SERVER_CLOCK, Symptom
 from checker.history import History, Operation
@@ -39,6 +47,7 @@ _SYMPTOMS: dict[tuple[str, str | None], Symptom] = {
     ("told", None): Symptom.WRONG_ANSWER,
     ("answers", None): Symptom.WRONG_ANSWER,
     ("available", "free-key"): Symptom.LINGERING_GRANT,
+    ("available", SLEEPING_WAITER): Symptom.LINGERING_GRANT,
     ("available", "stuck"): Symptom.LINGERING_GRANT,
     ("recovery", "stuck"): Symptom.LINGERING_GRANT,
     ("ghosts", "not-had"): Symptom.LINGERING_GRANT,

@@ -65,7 +65,8 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
 
 def _faulty_ns(call: Operation, time: DisturbedTime) -> int | None:
     """Return how much (ns) of the call's duration faults explain; None if they explain all of it."""
-    if time.faults.is_within_outage(call, time.exemptions.recovery_ns):
+    is_late = call.last_time - wait_end(call) > OVERRUN_NS
+    if not is_late and time.faults.is_within_outage(call, time.exemptions.recovery_ns):
         return None
     faults = time.faults.during(call)
     if (paused_ns := open_calls.short_pauses_ns(faults)) is not None:

@@ -28,6 +28,7 @@ from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults import open_calls
 from checker.faults.disturbed_time import DisturbedTime
+from checker.faults.exemptions import SLEEPING_WAITER, doubted
 from checker.faults.fault_scope import FOREVER
 from checker.faults.faults_during_calls import DISTURBED
 from checker.history import History, Operation
@@ -73,11 +74,28 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
         if make_room(findings, finding.key, narrator.findings_max):
             findings.append(finding)
     numbers = {"in_vain": unserved, "violations": violations}
-    verdict = Verdict.INVALID if violations else Verdict.VALID
+    for doubt in () if violations else _sleeping_waiters(history, narrator, time, options):
+        if make_room(findings, doubt.key, narrator.findings_max):
+            findings.append(doubt)
+    verdict = Verdict.worst(finding.verdict for finding in findings)
     result = ClaimResult(
         verdict, tuple(findings), numbers, served + unserved, {DISTURBED: disturbed} if disturbed else {}
     )
     return reacquire_after_heal.add(result, CLAIM, history, narrator, time, options, history.by_key)
+
+
+def _sleeping_waiters(
+    history: History, narrator: FindingBuilder, time: DisturbedTime, options: Options
+) -> Iterator[Finding]:
+    """Yield a doubt for each waiter that overlooked a free lock long after its fault, but within the recovery bound."""
+    for call in history.operations:
+        if call.f != "acquire" or call.last_time - call.invoke.time <= LONG_NS or not _unserved(call):
+            continue
+        if (since := open_calls.overslept_since(call, time.faults.during(call), time.exemptions)) is None:
+            continue
+        held = spans_of_key(history.by_key[call.key], time, options.late_s_max)
+        for asked, free, last in _waited_in_vain([AcquireAttempt(call, since)], held, time):
+            yield doubted(_finding(asked, free, last, narrator, time.exemptions.promises.permits), SLEEPING_WAITER)
 
 
 def _attempts(history: History, time: DisturbedTime) -> tuple[dict[str, list[AcquireAttempt]], int, int]:
@@ -100,8 +118,6 @@ def _attempts(history: History, time: DisturbedTime) -> tuple[dict[str, list[Acq
 
 
 def _waiting_since(call: Operation, time: DisturbedTime) -> int | None:
-    if time.faults.is_within_outage(call, time.exemptions.recovery_ns):
-        return None
     return open_calls.waiting_since(call, time.faults.during(call), time.exemptions)
 
 

@@ -7,7 +7,7 @@ the bound of `progress`. Then these are violations:
 1. One kind of call keeps failing, for all clients or for one that cannot have chosen a faulty server. Acquires count on
    keys without a known holder, and other calls on grants that are in force.
 2. A key that is certainly free keeps being refused, or all new keys are. That gets one more lease, for an entry that a
-   lost server missed.
+   lost server missed, and the size of a follower's clock shift.
 """
 
 from __future__ import annotations
@@ -130,7 +130,9 @@ def _overdue(
         if len(streak) < FAILURES_MIN or not time.faults.during(call):
             continue  # the other rules of `available` judge calls without a fault
         failovers = (done for fault in faults if (done := tolerated.failed_over_by(fault)) > fault.start)
+        shifts = (fault for fault in faults if tolerated.is_followers_shift(fault))
         start = max([streak[0].invoke.time, *failovers])
+        start += sum(shift.lag for shift in shifts if not tolerated.is_ignored_clock(shift))
         if start < call.last_time and time.running_ns(call, start, call.last_time) >= limit_ns:
             return streak, faults
     return None

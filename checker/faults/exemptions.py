@@ -62,7 +62,7 @@ STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-los
 SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
 HONOURED, LATE_WRITE = "honoured", "late-write"
 NO_EXPIRY, OTHER_CLOCK = "no-expiry", "other-clock"
-LAGGING_NODE = "lagging-node"
+LAGGING_NODE, SLEEPING_WAITER = "lagging-node", "sleeping-waiter"
 #: A finding gets the first doubt that explains it, so starvation is named only if nothing else does.
 UNCERTAIN_CAUSES = {
     HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
@@ -81,6 +81,8 @@ UNCERTAIN_CAUSES = {
     OTHER_CLOCK: "the clock jump explains this only if a server that neither led nor was called can end a lease; repeat"
     " the run without the jump",
     NO_EXPIRY: "a fault may have undone a release, but without an expiry that cannot be told from a stuck lock",
+    SLEEPING_WAITER: "its fault had long healed and its node served others, so it has probably missed the release; a"
+    " wait beyond assumptions.recovery decides that",
     SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat with less running beside it",
     STARVATION: "CPU starvation may explain this result; repeat the run with less running beside it",
 }

@@ -2,14 +2,15 @@
 
 A client whose call is open during a fault may have to notice that, back off and connect again. So a fault explains the
 call until one recovery bound after its last delayed message. Short client pauses explain only their own length. Faults
-that touch nothing that the call needs explain one recovery bound together, however long they last or often they recur.
+that touch nothing that the call needs explain one recovery bound together, however long they last or often they recur,
+and nothing while the call's node serves others.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker.bounds import SETTLE_NS, SHORT_PAUSE_NS
+from checker.bounds import LONG_NS, SETTLE_NS, SHORT_PAUSE_NS
 from checker.faults.exemptions import Exemptions
 from checker.faults.fault_scope import DELAYING_FAULTS, Impact
 from checker.intervals import Interval
@@ -20,6 +21,8 @@ def explained(call: Operation, faults: Sequence[Impact], exemptions: Exemptions)
     """Return the periods (ns) in which these faults, which the call met, explain that it stayed open."""
     if not faults:
         return []
+    if (served := exemptions.tolerated.unaffected_since(call, faults)) is not None:
+        return [(faults[0].start, served)]
     recovery_ns = exemptions.recovery_ns
     # A shorter call is explained either way, and most are.
     if call.last_time - call.invoke.time > recovery_ns and exemptions.tolerated.is_bystander(call, faults):
@@ -40,4 +43,17 @@ def waiting_since(call: Operation, faults: Sequence[Impact], exemptions: Exempti
     if all(fault.clients is not None and fault.kind in DELAYING_FAULTS for fault in faults):  # they lose nothing
         return max([call.invoke.time, *(fault.end + SETTLE_NS for fault in faults)])
     recovered = max(end for _, end in explained(call, faults, exemptions))
-    return recovered if recovered < call.last_time else None
+    return max(recovered, call.invoke.time) if recovered < call.last_time else None
+
+
+def overslept_since(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> int | None:
+    """Return the time (ns) from which a waiter should be awake again, although it may not have to; None if never.
+
+    Its node has served others since the faults, and a client that doubles its pauses has long tried again.
+    """
+    if not faults:
+        return None
+    healed = max(fault.end for fault in faults)
+    served = exemptions.tolerated.next_served(call.node, healed)
+    awake = max(served, healed + (healed - faults[0].start), *(fault.delivered for fault in faults)) + LONG_NS
+    return awake if awake < call.last_time else None

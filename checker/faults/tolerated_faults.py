@@ -8,21 +8,23 @@ A call's client must be served in spite of faults if all of these hold:
 3. They leave no doubt about who is out. A one-way or partial cut stops some correct services for as long as it lasts.
 
 A shifted wall clock takes out no server of a lock that declares `clock: monotonic`. Otherwise a slight shift of a
-follower takes out at most that follower. A larger one may keep ending sessions and leases for as long as it lasts.
+follower takes out at most that follower. A larger one may keep ending sessions and leases for as long as it lasts,
+which explains errors, but not that a free lock is refused.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from checker.bounds import DETECTION_NS, FAILOVER_NS_MAX, SETTLE_NS
+from checker.bounds import DETECTION_NS, FAILOVER_NS_MAX, LONG_NS, SETTLE_NS
 from checker.faults.affected_clients import CLIENT
-from checker.faults.fault_scope import CLOCKS, Impact, Impacts
+from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, Impacts
 from checker.faults.traits import Topology, traits
-from checker.intervals import IntervalIndex, between
-from checker.operations import Operation
+from checker.intervals import IntervalIndex, between, indexed
+from checker.operations import Operation, refused
 from checker.promises import Promises
 from checker.timeline import Timeline
 
@@ -48,7 +50,11 @@ class ToleratedFaults:
 
     def is_slight_shift(self, fault: Impact) -> bool:
         """Return whether the fault shifts only followers' wall clocks, by less than any failure detector notices."""
-        return fault.wall_clock and fault.lag < DETECTION_NS and self._spares_leaders(fault)
+        return fault.lag < DETECTION_NS and self.is_followers_shift(fault)
+
+    def is_followers_shift(self, fault: Impact) -> bool:
+        """Return whether the fault shifts only followers' wall clocks, by a known amount."""
+        return fault.wall_clock and fault.lag < FOREVER and self._spares_leaders(fault)
 
     def slight_shifts_ns(self, faults: Sequence[Impact]) -> int:
         """Return by how much (ns) the slight shifts among the faults can move the end of a lease."""
@@ -59,7 +65,8 @@ class ToleratedFaults:
         outages = [fault for fault in faults if not self.is_ignored_clock(fault)]
         if not outages:
             return True
-        if "minority" not in self.promises.survives or not all(map(self._is_clean, outages)):
+        clean = (self._is_clean(fault) or (refused(call) and self.is_followers_shift(fault)) for fault in outages)
+        if "minority" not in self.promises.survives or not all(clean):
             return False
         out = {node for fault in outages for node in fault.nodes}
         if self.impacts.no_majority_without(out):
@@ -79,6 +86,54 @@ class ToleratedFaults:
         if outages and (self.promises.connects_to == "any" or not self.timeline.leaders):
             return False
         return not any(fault.quorum for fault in outages) and self.must_serve(call, outages)
+
+    def unaffected_since(self, call: Operation, faults: Sequence[Impact]) -> int | None:
+        """Return since when (ns) the call's node served others in spite of bystanders' faults; None if not shown.
+
+        A faulty node that was asked for the same key is no bystander: it may have left an entry, or lost a release.
+        """
+        if not (faults and self._is_pinned and self.is_bystander(call, faults)):
+            return None
+        if self.next_served(call.node, max(faults[0].start, call.last_time - LONG_NS)) > call.last_time + SETTLE_NS:
+            return None
+        faulty = {node for fault in faults for node in fault.nodes}
+        if any(self._asked_during(call.key, node, faults[0].start, call.last_time) for node in faulty):
+            return None
+        return self.next_served(call.node, max(faults[0].start, call.invoke.time - SETTLE_NS))
+
+    def next_served(self, node: str | None, since: int) -> int:
+        """Return when (ns) the node answered the first prompt grant that was asked for after `since`; else FOREVER."""
+        grants = between(self._prompt_grants[node], since, FOREVER, lambda grant: grant.invoke.time)
+        return next((grant.last_time for grant in grants), FOREVER)
+
+    def _asked_during(self, key: str, node: str, start: int, end: int) -> bool:
+        calls = self._by_key_and_node.get((key, node))
+        return calls is not None and bool(calls.overlapping(start, end))
+
+    @cached_property
+    def _by_key_and_node(self) -> dict[tuple[str, str | None], IntervalIndex[tuple[int, int]]]:
+        periods = defaultdict(list)
+        refusing = {call.key for call in self.operations if call.outcome != "ok" or not _is_prompt(call)}
+        for call in self.operations:
+            if call.key in refusing:
+                periods[call.key, call.node].append((call.invoke.time, call.last_time))
+        return {place: indexed(own) for place, own in periods.items()}
+
+    @cached_property
+    def _prompt_grants(self) -> defaultdict[str | None, list[Operation]]:
+        grants = defaultdict(list)
+        for call in self.operations:
+            if (call.f, call.outcome) == ("acquire", "ok") and _is_prompt(call):
+                grants[call.node].append(call)
+        return grants
+
+    @cached_property
+    def _is_pinned(self) -> bool:
+        """Whether clients use their own nodes. The client of a session usually picks one, unless that is declared."""
+        if self.promises.connects_to is not None:
+            return self.promises.connects_to == "assigned"
+        bypassed = (self._granted_through(fault) for fault in self.impacts.all if traits(fault.kind).topology)
+        return self.promises.lease != "session" and not any(bypassed)
 
     def has_adjusted(self, call: Operation, served: Operation, faults: Sequence[Impact]) -> bool:
         """Return whether the service had adjusted to the faults: none has changed since the caller was `served`.
@@ -121,8 +176,9 @@ class ToleratedFaults:
 
     def _was_bypassed(self, fault: Impact) -> bool:
         """Return whether a client was granted a lock while the fault kept its own server down."""
-        if traits(fault.kind).topology is not Topology.DOWN:
-            return False
+        return traits(fault.kind).topology is Topology.DOWN and self._granted_through(fault)
+
+    def _granted_through(self, fault: Impact) -> bool:
         calls = between(self.operations, fault.start, fault.heals, lambda call: call.invoke.time)
         grants = (call for call in calls if call.node in fault.nodes and (call.f, call.outcome) == ("acquire", "ok"))
         return any(fault.injected_at < grant.index and grant.last_time < fault.heals for grant in grants)
@@ -145,3 +201,7 @@ class ToleratedFaults:
         crossing = {link for link in fault.cuts if len(fault.nodes.intersection(link)) == 1}
         whole = 2 * len(fault.nodes) * (self.impacts.servers - len(fault.nodes))
         return len(crossing) == whole and all(fault.nodes.intersection(link) for link in fault.cuts)
+
+
+def _is_prompt(call: Operation) -> bool:
+    return call.last_time - call.invoke.time < DETECTION_NS
