@@ -89,4 +89,5 @@ BUGS = {
     "pysyncobj-202-test": Bug(*_PYSYNCOBJ, "table_lock:TableLock", _LOST_GRANT, case="cluster.deposed-election"),
     "pysyncobj-snapshot": Bug(Release("pysyncobj", "0.3.17"), _PYSYNCOBJ[1], "table_lock:TableLock", _LOST_GRANT),
     "zookeeper-4785": Bug(*_ZOOKEEPER, "recipe_lock:ThreeNodes", _DIVERGENCE),
+    "zookeeper-4925": Bug(_ZOOKEEPER[1], _ZOOKEEPER[0], "recipe_lock:RecipeLock", ("mutual-exclusion",)),
 }

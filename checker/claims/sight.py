@@ -20,7 +20,7 @@ from checker.lock.grant_intervals import by_time
 from checker.operations import is_answered
 from checker.promises import Promises
 from checker.timeline import NANOSECONDS
-from checker.verdict import Sight
+from checker.verdict import Results, Sight
 
 #: Counted beside the kinds of fault: a change of leader, and all of them together.
 FAILOVER, ANY = "failover", "any"
@@ -74,25 +74,30 @@ def total(counts: Iterable[Mapping[str, Sight]]) -> dict[str, Sight]:
     return dict(sorted(sums.items()))
 
 
-def not_exercised(counts: Mapping[str, Sight], promises: Promises) -> dict[str, str]:
-    """Return each kind of fault across which no grant was judged, with the reason and the setting that would help."""
-    return {kind: _advice(sight, promises) for kind, sight in counts.items() if kind != ANY and not sight.judged}
+def of_results(results: Results) -> dict[str, Sight]:
+    return total(claim.sight for claim in results.claims.values())
+
+
+def blind(counts: Mapping[str, Sight]) -> list[str]:
+    """Return the kinds of fault after which grants were challenged, but none was judged."""
+    return [kind for kind, sight in counts.items() if kind != ANY and not sight.judged]
 
 
 def warnings(counts: Mapping[str, Sight], promises: Promises) -> Iterator[str]:
     """Yield one line about all faults that were not exercised, if there are any."""
-    if kinds := not_exercised(counts, promises):
-        longest = max(kinds, key=lambda kind: counts[kind].timeout_s)
-        yield f"mutual exclusion was not exercised across {', '.join(kinds)}: {kinds[longest]}"
+    if kinds := blind(counts):
+        longest = max((counts[kind] for kind in kinds), key=lambda sight: sight.timeout_s)
+        yield f"mutual exclusion was not exercised across {', '.join(kinds)}: {advice(longest, promises)}"
 
 
-def _advice(sight: Sight, promises: Promises) -> str:
-    reason = "each challenged lock may rightly have expired, which would hide a lost lock"
+def advice(sight: Sight, promises: Promises) -> str:
+    """Return how many grants were exempt, and the settings that would change that."""
+    reason = f"{sight.exempt} of {sight.challenged} challenged locks may rightly have expired, which would hide a loss"
     if promises.lease != "session":
         return f"{reason}; use a lease of {sight.timeout_s} s"
-    advice = f"{reason}; use a session timeout of {sight.timeout_s} s, and declare it as session_timeout_s"
+    remedies = [f"use a session timeout of {sight.timeout_s} s, and declare it as the promise session_timeout_s"]
     if promises.on_disconnect is None:
-        advice += "; if a session outlives its connection, declare on_disconnect: keeps"
+        remedies.append("if a session outlives its connection, declare on_disconnect: keeps")
     if promises.session is None:
-        advice += "; if a client's locks share one session, declare session: per-client"
-    return advice
+        remedies.append("if a client's locks share one session, declare session: per-client")
+    return "; ".join([reason, *remedies])

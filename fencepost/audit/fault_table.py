@@ -21,11 +21,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import checker
+from checker.claims import sight
 from checker.claims.catalog import of_family
 from checker.claims.claim import Family
 from checker.claims.coverage import FAULT_KINDS
 from checker.history import HistoryError
-from checker.verdict import ClaimResult, Fault, Verdict
+from checker.verdict import ClaimResult, Fault, Sight, Verdict
 from cluster import systems
 from fencepost.atomic_files import document
 from fencepost.audit.exposure import Exposure, Tested
@@ -44,6 +45,7 @@ from fencepost.stored_results import results_of
 # Statements store the names of the rows and columns, so they cannot change.
 NO_FAULT, OTHER_FAULTS, OTHER_CHECKS, SERVES = "no fault", "other faults", "other checks", "serves again"
 KILLS, PARTITIONS, PAUSES, CLOCKS, POWER = "node kills", "partitions", "node pauses", "clock jumps", "power cuts"
+ONE_HOLDER = "one holder"
 CLIENT_KILLS, CLIENT_PAUSES = "client kills", "client pauses"
 #: The kinds of fault of each row. A kind belongs to the first row that has it.
 ROWS: Mapping[str, Sequence[str]] = {
@@ -64,7 +66,7 @@ ROWS: Mapping[str, Sequence[str]] = {
     OTHER_FAULTS: (),
 }
 COLUMNS: Mapping[str, Sequence[str]] = {
-    "one holder": of_family(Family.EXCLUSION),
+    ONE_HOLDER: of_family(Family.EXCLUSION),
     "tokens grow": ("fencing",),
     "true answers": ("linearizable", "told", "answers"),
     SERVES: of_family(Family.LIVENESS),
@@ -72,7 +74,7 @@ COLUMNS: Mapping[str, Sequence[str]] = {
 }
 #: What a fault must have tested for a pass in each column.
 _NEEDS = {
-    "one holder": Tested.EXCLUSION,
+    ONE_HOLDER: Tested.EXCLUSION,
     "tokens grow": Tested.TOKENS,
     "true answers": Tested.ANSWERS,
     SERVES: Tested.SERVICE,
@@ -134,6 +136,7 @@ class FaultTable:
         self.rows: defaultdict[str, Row] = defaultdict(Row)
         self.has_cluster = False
         self.has_library = False
+        self._sight: dict[str, Sight] = {}
         #: The reduced runs of a test's bugs, by each run that showed them.
         self._stories: defaultdict[Path, list[RunFolder]] = defaultdict(list)
         for run in runs:
@@ -142,6 +145,14 @@ class FaultTable:
                 self._add_run(run)
             else:
                 self._add_test(run, test)
+        for name in self._blind_rows():
+            if self.rows[name].cells.get(ONE_HOLDER, Cell()).state in (State.HELD, State.NOT_PROMISED):
+                self.rows[name].cells[ONE_HOLDER] = Cell()
+
+    def _blind_rows(self) -> list[str]:
+        """Return the rows across whose faults a second holder would always have been exempt."""
+        kinds = self._sight.keys() - {sight.ANY, sight.FAILOVER}
+        return sight.blind(sight.total({row_of(kind): self._sight[kind]} for kind in kinds))
 
     @property
     def basic(self) -> tuple[str, ...]:
@@ -157,6 +168,10 @@ class FaultTable:
                 yield name
             elif self.has_cluster and self.rows[name].on_leader == 0:
                 yield f"leader {name.removeprefix('node ')}"
+            elif name in self._blind_rows():
+                yield f"{name} that a session or lease must outlast"
+        if sight.FAILOVER in sight.blind(self._sight):
+            yield f"failovers with a session or lease of {self._sight[sight.FAILOVER].timeout_s} s"
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -197,6 +212,7 @@ class FaultTable:
 
     def _add_search(self, test: LockTestResult, search: SearchFigures) -> None:
         """Count a search's faults. It deleted each period whose results were those of one that it kept."""
+        self._sight = sight.total([self._sight, search.sight])
         for kind, times in search.faults.items():
             row = self.rows[row_of(kind)]
             figures = search.activity.faults.get(kind) if search.activity else None
@@ -221,6 +237,7 @@ class FaultTable:
             self.rows[row_of(fault.kind)].count(fault.kind, 1, on_leader)
         tested = self._tested(run, cluster, faults)
         for claim, checked in results_of(document(run.results)).claims.items():
+            self._sight = sight.total([self._sight, checked.sight])
             state = _state_of(checked) if states is None else states.get(claim, State.NOT_EXERCISED)
             stories = self._stories.get(run.path, [run])
             blamed = {name for story in stories for name in _blamed(story, state, checked, faults)}

@@ -1,5 +1,5 @@
 x-node: &node
-  image: release-zookeeper:bookworm
+  image: release-zookeeper:${VERSION:-bookworm}
   entrypoint: [sh, /start.sh]
   expose: [2181]
 services:

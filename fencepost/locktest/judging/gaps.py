@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
+from checker.claims import sight
 from checker.claims.catalog import EXCLUSION
 from checker.severity import is_safety
+from checker.verdict import Sight
 from cluster.plurals import counted
 from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest.cases import baseline_cases
@@ -40,6 +42,13 @@ def unexercised_rows(log: RunLog, omissions: Omissions) -> dict[str, str]:
         if reason := _essential_left_out(attempts, not_run.get(row, ())) or _missed(attempts):
             reasons[row] = f"'{row}' was not tested: {reason}"
     return reasons
+
+
+def blind_rows(log: RunLog) -> dict[str, Sight]:
+    """Return the counts of each row in which a second holder would always have been exempt."""
+    counts = ((run.attempt.case.row, sight.of_results(run.attempt.evidence.results)) for run in log.runs)
+    rows = sight.total({row: count[sight.ANY]} for row, count in counts if count)
+    return {row: rows[row] for row in sight.blind(rows)}
 
 
 def _essential_left_out(attempts: Sequence[Attempt], not_run: Sequence[Case]) -> str | None:
@@ -117,6 +126,10 @@ def notes(subject: LockUnderTest, log: RunLog, omissions: Omissions) -> Iterator
     """Yield the remarks on how the test deviated from its plan, and on what its reruns changed."""
     yield from _basic_notes(log)
     yield from omissions.notes
+    if subject.spec.search is None:  # a search has deleted most of its periods
+        overall = sight.total(sight.of_results(run.attempt.evidence.results) for run in log.runs)
+        rows = {f"'{row}'": counts for row, counts in blind_rows(log).items()}
+        yield from sight.warnings(overall | rows, subject.promises)
     if subject.spec.explore is not None and omissions.unfinished and not log.forgotten:
         yield "the search ended within the cases of `test`, before any random sequence"
     if not subject.networked and log.protocol.get(baseline_cases.ACQUIRE) == []:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -50,6 +50,7 @@ def summarize(
     failed = (one for one in runs.values() if one.state is State.BROKEN and not one.disturbed)
     # A search has deleted most of its periods, and reports its gaps from its own totals.
     missing = {} if subject.spec.search else gaps.unexercised_rows(log, omissions)
+    blind = {} if subject.spec.search else gaps.blind_rows(log)
     problems = list(ended) or [(Exit.COVERAGE, gap) for gap in gaps.gaps(subject, log, omissions, cases, missing)]
     notes = list(gaps.notes(subject, log, omissions))
     result = LockTestResult(
@@ -59,7 +60,7 @@ def summarize(
         exit_code=0,
         seconds=round(seconds, 1),
         folder=str(folder),
-        guarantees=_table(subject, [*cases, *failed], missing),
+        guarantees=_table(subject, [*cases, *failed], missing, blind),
         failures=failures,
         problems=[message for _, message in problems],
         notes=list(map(str, notes)),  # msgspec encodes no subclass of str
@@ -172,7 +173,9 @@ def _check(check: BasicCheck, log: RunLog) -> CaseResult:
     return replace(result, state=State.UNKNOWN) if answer.mark is CheckStatus.UNKNOWN else result
 
 
-def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[str, str]) -> dict[str, dict[str, State]]:
+def _table(
+    subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[str, str], blind: Collection[str]
+) -> dict[str, dict[str, State]]:
     # No scenario needs to list these: a history's events imply them.
     implied = {claim for case in cases for claim in OF_NODES if claim in case.guarantees}
     checks = {*subject.base.checks, *implied}
@@ -181,7 +184,8 @@ def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[st
         if claim not in checks:
             return State.NOT_PROMISED
         state = State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
-        return State.NOT_EXERCISED if state is State.HELD and row in missing else state
+        is_untested = row in missing or (row in blind and claim in EXCLUSION)
+        return State.NOT_EXERCISED if state is State.HELD and is_untested else state
 
     claims = sorted({*checks, *subject.adapter.unpromised} - {SECOND_RELEASE, CLOCKS}, key=worst_first)
     rows = [baseline_cases.NO_FAULT, *(fault.row for fault in request_cases.FAULTS), *standard_cases.ROWS]

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import math
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 
 from checker import Promises
-from checker.faults.exemptions import RENEWED_WITH_LEFT, lifetime_ns
-from checker.timeline import NANOSECONDS, LoggedFault
+from checker.claims import sight
+from checker.timeline import LoggedFault
+from checker.verdict import Sight
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.periods import is_on_disk
 from fencepost.locktest.periods.totals import Totals
@@ -48,16 +48,14 @@ class Gaps:
                 applies = not skips[-1].inapplicable or is_on_disk(kind)
                 yield kind, skips[-1].evidence, applies and len(skips) >= SKIPS_MAX
 
-    def advice(self, promises: Promises, outage_s: float) -> Iterator[str]:
-        """Yield the setting to change if sessions are too short for the outages. The search sizes leases itself."""
-        totals = self._totals
-        if promises.lease == "session" and totals.excused_holds > EXCUSED_SHARE_MAX * totals.holds:
-            # A session may be due for renewal when the outage begins.
-            timeout_s = math.ceil(max(outage_s / RENEWED_WITH_LEFT, 2 * lifetime_ns(promises, None) / NANOSECONDS))
-            yield (
-                f"outages of up to {outage_s:.0f} s may rightly end a session, which would hide a lost lock; lengthen"
-                f" the session's timeout to {timeout_s} s, and declare that as the promise session_timeout_s"
-            )
+    def advice(self, promises: Promises) -> Iterator[str]:
+        """Yield the setting to change if sessions or leases were too short for the outages."""
+        counts = self._totals.sight
+        overall = counts.get(sight.ANY, Sight())
+        if sight.blind(counts):
+            yield from sight.warnings(counts, promises)
+        elif promises.lease == "session" and overall.exempt > EXCUSED_SHARE_MAX * overall.challenged:
+            yield sight.advice(overall, promises)
 
     def shortfall(self, *, with_faults: bool) -> str | None:
         """Return why the search as a whole shows too little; None if it shows enough."""

@@ -317,7 +317,7 @@ class Searcher:
             omissions.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)
         if self._chooser.owes_expiry and self.spec.kinds is None:
             omissions.not_tested(EXPIRY, "the search ended before one had to expire")
-        omissions.note(*self._gaps.advice(self.plan.subject.promises, self._chooser.measurements.outage_s))
+        omissions.note(*self._gaps.advice(self.plan.subject.promises))
         if shortfall := self._gaps.shortfall(with_faults=self.spec.kinds != ()):
             self.problems.append((Exit.COVERAGE, shortfall))
 

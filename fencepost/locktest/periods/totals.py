@@ -7,7 +7,9 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from checker import Promises
+from checker.claims.sight import of_results, total
 from checker.faults.exemptions import Exemptions
+from checker.verdict import Sight
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.activity import ActivityLog
 from fencepost.locktest.results.search_figures import SearchFigures
@@ -28,6 +30,7 @@ class Totals:
     excused_holds: int = 0
     faults: Counter[str] = field(default_factory=Counter)
     verdicts: Counter[str] = field(default_factory=Counter)
+    sight: dict[str, Sight] = field(default_factory=dict)
     _activity: ActivityLog = field(default_factory=ActivityLog)
 
     def add(self, attempt: Attempt, promises: Promises) -> None:
@@ -41,6 +44,7 @@ class Totals:
         self.faults.update(effective)
         self.verdicts[str(attempt.outcome.verdict)] += 1
         self._count_holds(attempt, promises)
+        self.sight = total([self.sight, of_results(attempt.evidence.results)])
         self._activity.add(attempt.evidence.history)
 
     def _count_holds(self, attempt: Attempt, promises: Promises) -> None:
@@ -55,7 +59,7 @@ class Totals:
             release = releases.get((grant.completion.value or {}).get("grant"))
             if release is not None and bisect_left(starts, grant.end) < bisect_left(starts, release.index):
                 self.holds += 1
-                self.excused_holds += exemptions.ended_by(grant, release.invoke.time) is not None
+                self.excused_holds += exemptions.would_exempt(grant, release.invoke.time) is not None
 
     @property
     def node_faults(self) -> int:
@@ -74,4 +78,5 @@ class Totals:
             faults=dict(self.faults.most_common()),
             verdicts=dict(self.verdicts),
             activity=self._activity.figures(self.faults),
+            sight=self.sight,
         )

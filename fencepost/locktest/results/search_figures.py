@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from checker.verdict import Sight
 from cluster.plurals import counted
 
 
@@ -51,6 +52,8 @@ class SearchFigures(msgspec.Struct, frozen=True):
     verdicts: dict[str, int]
     #: None in the results of earlier releases.
     activity: Activity | None = None
+    #: The counts of `checker.claims.sight`, over all periods.
+    sight: dict[str, Sight] = {}
 
     @property
     def table(self) -> list[list[str]]:

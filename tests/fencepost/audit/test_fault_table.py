@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 import checker
+from checker.verdict import Sight
 from fencepost.audit.fault_table import Cell, FaultTable
 from fencepost.audit.overview import Overview
 from fencepost.fuzzing.simulated.simulated_run import simulate
@@ -115,3 +116,13 @@ def test_a_cell_passes_only_if_its_fault_met_what_could_violate_it(tmp_path, ste
     assert ("node kills" in table.missing()) == (not passed or "client" in fault)
     [released] = FaultTable([run], rules=1).to_dict().values()
     assert set(released["guarantees"].values()) == {"held"}
+
+
+@pytest.mark.parametrize(("exempt", "state"), [(4, State.HELD), (5, State.NOT_EXERCISED)])
+def test_a_fault_that_would_have_exempted_every_second_holder_is_not_exercised(tmp_path, exempt, state):
+    counts = dict.fromkeys(("kill", "failover"), Sight(5, exempt, 40))
+    search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40}, {}, sight=counts)
+    period = CaseResult("period", "faults", "", State.HELD, guarantees={"mutual-exclusion": State.HELD})
+    table = table_of(LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search), tmp_path)
+    assert table.rows["node kills"].cells["one holder"].state is state
+    assert any("40 s" in gap for gap in table.missing()) is (state is State.NOT_EXERCISED)

@@ -9,6 +9,7 @@ import pytest
 from checker import Promises
 from checker.history import History
 from checker.timeline import Timeline
+from checker.verdict import Sight
 from fencepost.locktest.periods import themes
 from fencepost.locktest.periods.bounds import MEASURED_AFTER, Measurements
 from fencepost.locktest.periods.gaps import Gaps
@@ -97,6 +98,6 @@ def test_a_measured_service_cannot_raise_its_bounds_step_by_step():
     ("lease", "excused", "advised"), [("session", 62, True), ("session", 5, False), ("ends", 62, False)]
 )
 def test_a_session_that_most_outages_may_end_gets_a_setting_to_change(lease, excused, advised):
-    gaps = Gaps(Totals(0, holds=100, excused_holds=excused))
-    advice = list(gaps.advice(Promises(lease=lease, session_timeout_s=10 if lease == "session" else None), outage_s=12))
+    gaps = Gaps(Totals(0, sight={"any": Sight(100, excused, timeout_s=48)}))
+    advice = list(gaps.advice(Promises(lease=lease, session_timeout_s=10 if lease == "session" else None)))
     assert ["48 s" in note for note in advice] == [True] * advised

@@ -1,0 +1,1 @@
+"""Measures how many second holders of a session lock are reported."""
