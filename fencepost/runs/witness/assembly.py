@@ -13,6 +13,7 @@ from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis import kinds
 from nemesis.nemesis import Nemesis
 from workloads import script_thread_mapping
+from workloads.behaviours import steady
 from workloads.interpreter import Interpreter
 from workloads.op_dispatch import Recorder
 
@@ -50,6 +51,7 @@ def attach(
         lambda: list(filter(nemesis.spares, names)),
         lanes=script_thread_mapping.count(workload),
         scripted=workload.steps is not None,
+        hold_s=0 if workload.kind == steady.KIND else workload.hold_ms[1] / 1000,  # its rivals release at once
     )
     clients.supervise(witness.admits, witness.see)
     if workload.steps is None:  # a script's faults keep their place among its steps

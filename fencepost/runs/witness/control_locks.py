@@ -111,7 +111,7 @@ class ControlLocks:
     async def take(self, client: int) -> None:
         key = next(self._calls.fresh_keys)
         async with self._borrow(client) as caller:
-            grant = caller and await self._calls.acquire(caller, key, self._clients.node(client), client)
+            grant = await self._calls.acquire(caller, key, self._clients.node(client), client) if caller else None
             now = self._calls.clock()
             if caller is None or grant is None or grant.type != "ok":
                 self._failed_ns[client] = now

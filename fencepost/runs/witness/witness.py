@@ -30,8 +30,8 @@ from workloads.generators.client_state_machine import Step, names
 from workloads.generators.generator import Generator, Op
 from workloads.interpreter import Interpreter
 
-#: How long a holder's release waits for the rival's, and the next fault for the holder's.
-RELEASE_S = 3.0
+#: How long a holder's release waits for the rival's, and the next fault for the holder's, beyond a hold.
+RELEASE_S, HOLD_S_MAX = 3.0, 7.0
 #: The longest that a key is kept from the workload, or a fault from the cluster.
 EXAMINATION_S = 15.0
 _POLL_S = 0.01
@@ -58,6 +58,7 @@ class Witness:
     """Must `see` the events of clients and faults, and be asked whether it `admits` each call.
 
     `spared` returns the nodes that no fault hits now. A `scripted` workload's timing is left alone where possible.
+    A rival may keep its lock for `hold_s`.
     """
 
     def __init__(
@@ -69,6 +70,7 @@ class Witness:
         *,
         lanes: int = 1,
         scripted: bool = False,
+        hold_s: float = 0,
     ) -> None:
         self._clients = clients
         self._probes = probes
@@ -76,6 +78,7 @@ class Witness:
         self._spared = spared
         self._lanes = lanes
         self._scripted = scripted
+        self._release_s = RELEASE_S + min(hold_s, HOLD_S_MAX)
         self._invokes: dict[int, Event] = {}
         self._holds: dict[str, list[_Hold]] = {}
         self._examined: list[_Hold] = []
@@ -213,7 +216,7 @@ class Witness:
         try:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(EXAMINATION_S):
-                    if not await _until(lambda: self._is_alone(hold), RELEASE_S):
+                    if not await _until(lambda: self._is_alone(hold), self._release_s):
                         return
                     node = await self._probes.steady_refuser(key, await asyncio.shield(hold.serving))
                     hold.stage = _Stage.MAY_RELEASE
@@ -234,7 +237,7 @@ class Witness:
         return all(invoke.key != key for invoke in self._invokes.values())
 
     async def _released(self, hold: _Hold) -> None:
-        await _until(lambda: hold not in self._holds.get(hold.grant.key, ()), RELEASE_S)
+        await _until(lambda: hold not in self._holds.get(hold.grant.key, ()), self._release_s)
 
     def _hold_of(self, key: str | None, release: dict[str, Any] | None) -> _Hold | None:
         number = (release or {}).get("grant")

@@ -122,7 +122,7 @@ def test_a_fault_is_not_exercised_until_the_session_has_the_advised_timeout_or_a
     assert sight.blind(counts) == ["failover", "pause"]
     assert any(f"{counts['pause'].timeout_s} s" in warning for warning in results.warnings)
     assert sight.of_results(judged(challenged, session_timeout_s=counts["pause"].timeout_s))["pause"] == Sight(1, 0)
-    assert sight.of_results(judged(challenged + CONTROL, session="per-client"))["pause"].exempt == 0
+    assert sight.of_results(judged(challenged + CONTROL, session="per-client"))["pause"].judged == 1
     assert not sight.of_results(judged(challenged, survives=("restart",)))
     assert not sight.of_results(judged(OUTAGE + acquire(2, 1) + release(14, 1) + acquire(15, 3)))
 
