@@ -10,6 +10,9 @@ looks the same:
 3. A node may not yet have applied a rival's release, or the end of the session. So the proof is *firm* only if the node
    refused repeatedly, and either has granted another key meanwhile or was free of faults.
 
+A run's own control lock needs no release, and so serves for any number of grants. No other client has left an entry on
+its key, and a lock delay would have ended together with that of the rival's key. Firm refusals are enough.
+
 The workload's calls count like a witness's, so a stored history is judged in the same way.
 """
 
@@ -19,7 +22,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -61,9 +64,20 @@ class LiveGrants:
     @cached_property
     def proofs(self) -> dict[int, Proof]:
         """The proofs, by the history position of their grants."""
-        refusing = [key for key, operations in self._operations.items() if any(map(refused, operations))]
-        keys = dict.fromkeys([*refusing, *self._witnessed])
-        return {proof.grant.position: proof for key in keys for proof in self._proofs_of(key)}
+        keys = [key for key, calls in self._operations.items() if key in self._witnessed or any(map(refused, calls))]
+        controls = filter(None, map(self._of_control, self._witnessed.values()))
+        proofs = [*controls, *(proof for key in keys for proof in self._proofs_of(key))]
+        return {proof.grant.position: proof for proof in proofs}
+
+    def _of_control(self, calls: Sequence[Call]) -> Proof | None:
+        if not calls or calls[0].client is None or not calls[0].is_grant:
+            return None
+        refusals = list(takewhile(attrgetter("is_refusal"), calls[1:]))
+        for first, again in reversed(list(pairwise(refusals))):
+            is_repeated = first.node == again.node and again.began - first.began >= RELEASED_NS
+            if is_repeated and self._is_current(again, calls[0].ended):
+                return Proof(calls[0], first.began, firm=True, events=(first.position, again.position))
+        return None
 
     def call(self, operation: Operation) -> Call:
         """Return an operation as a call. One of unknown outcome lasts until its request must have arrived."""
@@ -98,13 +112,12 @@ class LiveGrants:
         for grant, releases in calls_by_grant(self._operations[key], ("release",)).items():
             if releases:
                 yield grant, releases[0].index
-        held: dict[tuple[int | None, str | None], int] = {}
+        held: dict[str | None, int] = {}
         for call in self._witnessed[key]:
-            caller = call.client, call.node
             if call.is_grant:
-                held[caller] = call.position
-            elif call.f == "release" and caller in held:
-                yield held.pop(caller), call.position
+                held[call.node] = call.position
+            elif call.f == "release" and call.node in held:
+                yield held.pop(call.node), call.position
 
     def _proof(
         self,

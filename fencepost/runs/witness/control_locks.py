@@ -18,7 +18,7 @@ from checker import Promises
 from checker.faults.exemptions import lifetime_ns
 from checker.faults.session_evidence import SAFE_SILENCE, shares_sessions
 from checker.history import NEMESIS
-from checker.witness_calls import TWO_LOCKS, Answer
+from checker.witness_calls import TWO_LOCKS
 from cluster.concurrency import all_of
 from cluster.libraries.clients import LibraryClient, LibraryClients
 from cluster.systems.base import NodeUnreachable, Outcome
@@ -126,7 +126,7 @@ class ControlLocks:
         """Find out through a serving node whether the session of a grant, requested at `asked_ns`, is still alive."""
         async with self._examining[client]:
             if older := [control for control in self._held(client) if control.granted_ns <= asked_ns]:
-                await self._is_alive(client, older[-1], node)
+                await self._probes.steady_refuser(older[-1].key, [node])
 
     async def end(self, client: int, *, examines: bool) -> None:
         """Release a client's control locks. If it `examines` them, first find the oldest that is still alive."""
@@ -134,19 +134,9 @@ class ControlLocks:
         node = self._clients.node(client)
         if examines and self._held(client) and await self._probes.serving([node]):
             for control in self._held(client):
-                if await self._is_alive(client, control, node):
+                if await self._probes.steady_refuser(control.key, [node]):
                     break
         await self._release_all(client)
-
-    async def _is_alive(self, client: int, control: _Control, node: str) -> bool:
-        if await self._probes.steady_refuser(control.key, [node]) is None:
-            return False
-        async with self._borrow(client) as caller:
-            # The wait for the thread must not come between the last refusal and the release.
-            if caller is None or await self._probes.ask(control.key, node) is not Answer.REFUSED:
-                return False
-            await self._release(client, control)
-        return await self._probes.is_freed(control.key, node)
 
     async def _release_all(self, client: int) -> None:
         if self._held(client):

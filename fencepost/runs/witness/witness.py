@@ -166,7 +166,7 @@ class Witness:
         nodes = sorted({rival_node, *self._served, *self._spared()})
         nodes.sort(key=lambda node: node != self._clients.node(hold.thread))
         hold.serving = self._start(self._probes.serving(nodes))
-        self._start(self._examine_session(hold, hold.serving))
+        self._start(self._examine_session(hold, hold.serving, rival_node))
         self._start(self._released(hold))
 
     # ---- postponing calls
@@ -205,9 +205,9 @@ class Witness:
 
     # ---- examinations
 
-    async def _examine_session(self, hold: _Hold, serving: asyncio.Task[list[str]]) -> None:
-        # A holder whose node is out cannot release its control lock, which is then examined at the end.
-        if (node := self._clients.node(hold.thread)) in await serving:
+    async def _examine_session(self, hold: _Hold, serving: asyncio.Task[list[str]], rival_node: str) -> None:
+        if nodes := await serving:
+            node = rival_node if rival_node in nodes else nodes[0]  # if the session has ended, that node knows
             await self._controls.examine(self._client(hold.thread), hold.grant.invoke.time, node)
 
     async def _examine_grant(self, hold: _Hold) -> None:
