@@ -97,6 +97,8 @@ class ToleratedFaults:
         if self.next_served(call.node, max(faults[0].start, call.last_time - LONG_NS)) > call.last_time + SETTLE_NS:
             return None
         faulty = {node for fault in faults for node in fault.nodes}
+        if not all(map(self._spares_leaders, faults)):  # `is_bystander` ignores a clock that leases do not follow
+            return None
         if any(self._asked_during(call.key, node, faults[0].start, call.last_time) for node in faulty):
             return None
         return self.next_served(call.node, max(faults[0].start, call.invoke.time - SETTLE_NS))
