@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 #: Validation repeats the text of each typical line this often, which gives about 1 kB.
 REPEATS = 10
+#: The time limit is a budget for a series of lines.
+TRIALS = 20
 
 _COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 _TYPICAL_LINES = (
@@ -73,10 +75,10 @@ def problem(text: str) -> tuple[str, str] | None:
         return f"{text!r} ({error})", "a regular expression"
     # A search ends at once in a line without the pattern's own words.
     words = re.sub(r"\\[a-zA-Z]|[][\\()*+?^$|]", "", text)
-    for line in _TYPICAL_LINES:
+    for line in _TYPICAL_LINES * TRIALS:
         pattern.search(f"{line * REPEATS}; {words};")
     if pattern.problem:
-        return f"'{text}', which takes too long on a line of 1 kB", "no nested or overlapping repetitions"
+        return f"'{text}', which takes too long on lines of 1 kB", "no nested or overlapping repetitions"
     return None
 
 

@@ -41,8 +41,8 @@ from checker.operations import Operation, operation_of, refused
 from checker.witness_calls import WITNESS
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
+from fencepost.runs.running_leases import RunningLeases
 from fencepost.runs.service_check import ServiceCheck, has_worked
-from fencepost.runs.stories.running_leases import RunningLeases
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping

@@ -164,10 +164,11 @@ def test_a_log_that_was_cut_before_it_was_read_is_no_pass(tmp_path, monkeypatch)
     assert judged(watch, lambda: logs.flood("diverged")).verdict is Verdict.UNKNOWN
 
 
-@pytest.mark.parametrize("pattern", ["true", "a{99999999999}", r"(\w+=?\w* ?)+panic"])
+@pytest.mark.parametrize(
+    "pattern", ["true", "a{99999999999}", pytest.param(r"(\w+=?\w* ?)+panic", marks=pytest.mark.slow)]
+)
 @pytest.mark.parametrize("field", ["fail_on_log", "when"])
-def test_a_switch_or_a_slow_pattern_is_refused(tmp_path, monkeypatch, pattern, field):
-    monkeypatch.setattr(field_map, "REGEX_BUDGET_S", 0.05)
+def test_a_switch_or_a_slow_pattern_is_refused(tmp_path, pattern, field):
     triggered = SCENARIO.replace("at: 1s", "when: {log: %s}").replace("fail_on_log: %s", "")
     (tmp_path / "s.yaml").write_text((triggered if field == "when" else SCENARIO) % f"'{pattern}'")
     with pytest.raises(ScenarioError, match=field):
