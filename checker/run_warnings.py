@@ -22,6 +22,7 @@ EXCEPTIONS_MAX = 5
 ERROR_LENGTH_MAX = 200
 
 _NOT_WAITED_FOR = (Reason.NO_ANSWER, Reason.ABANDONED)
+_ABOUT_EXCEPTIONS = re.compile(r"\w+ raised .* \([\d,]+ times?\)|the library raised .* of other kinds")
 
 
 def skipped_faults(events: Iterable[Event]) -> list[tuple[str, str, str]]:
@@ -56,6 +57,11 @@ def exceptions(operations: Iterable[Operation]) -> tuple[str, ...]:
     if others := sum(count for _, count in kinds[EXCEPTIONS_MAX:]):
         warnings.append(f"the library raised {others:,} more exception{'s' * (others > 1)} of other kinds")
     return tuple(warnings)
+
+
+def is_about_exceptions(warning: str) -> bool:
+    """Return whether a warning, perhaps a stored one, comes from `exceptions`."""
+    return _ABOUT_EXCEPTIONS.fullmatch(warning) is not None
 
 
 def hangs(operations: Iterable[Operation]) -> tuple[str, ...]:

@@ -15,8 +15,8 @@ from itertools import islice
 import typer
 
 from checker import judged_summary, story
-from checker.claims import believed_overlaps, release_answers
-from checker.severity import headline_of, is_safety
+from checker.claims import believed_overlaps
+from checker.severity import headline_of
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
 from fencepost.exits import Exit
@@ -49,7 +49,7 @@ def width() -> int:
 def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str]:
     """Yield each claim's verdict, counts and first findings, then the operation and coverage counts."""
     yield from _below_floor(results)
-    yield from _table(results, [name for name in results.claims if name != COVERAGE], with_limits=True)
+    yield from _table(results, [name for name in results.claims if name != COVERAGE])
     yield ""
     yield row("operations", ", ".join(f"{name} {count:,}" for name, count in results.operations.items()))
     yield from _settled(results)
@@ -64,15 +64,15 @@ def problem_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     """Yield only those of the `results_lines` that say why a run has not passed."""
     yield from _below_floor(results)
     if names := [*_claims_with(results, Verdict.INVALID), *_claims_with(results, Verdict.UNKNOWN)]:
-        yield from _table(results, names, with_limits=False)
+        yield from _table(results, names)
         yield ""
     if results.coverage_short:
         yield from _coverage(results, list(minimums), minimums)
 
 
 def scope_lines(results: Results) -> Iterator[str]:
-    """Yield the checks that passed, those that judged nothing, and the safety checks that a known limit weakened."""
-    limited = [name for name, result in results.claims.items() if _has_exempted_harm(name, result)]
+    """Yield the checks that passed, those that judged nothing, and those that a known limit weakened."""
+    limited = [name for name, result in results.claims.items() if result.exempted]
     rows = {
         "passed": _claims_with(results, Verdict.VALID),
         "skipped": [
@@ -100,16 +100,11 @@ def warning_lines(warnings: Iterable[str]) -> Iterator[str]:
     return (typer.style("warning     ", fg="yellow") + indented(warning) for warning in warnings)
 
 
-def _has_exempted_harm(claim: str, result: ClaimResult) -> bool:
-    # `answers` exempts each answer after a fault unseen, even a true one, so nearly every run would name it.
-    return bool(result.exempted) and is_safety(claim) and claim != release_answers.CLAIM
-
-
 def _claims_with(results: Results, verdict: Verdict) -> list[str]:
     return [name for name, result in results.claims.items() if result.verdict is verdict and name != COVERAGE]
 
 
-def _table(results: Results, names: Sequence[str], *, with_limits: bool) -> Iterator[str]:
+def _table(results: Results, names: Sequence[str]) -> Iterator[str]:
     claims = {name: results.claims[name] for name in names}
     first = max(map(len, ("check", *claims)))
     second = max(map(len, ("verdict", *(VERDICTS[result.verdict].name for result in claims.values()))))
@@ -117,8 +112,7 @@ def _table(results: Results, names: Sequence[str], *, with_limits: bool) -> Iter
     room = max(width() - first - second - 2 * len(GAP), 20)
     for name, result in claims.items():
         begin = f"{name:<{first}}{GAP}{_verdict(result.verdict, second)}{GAP}"
-        limits = _exemptions(result, room) if with_limits else []
-        for line in [*_findings(results, name, room), *limits] or [""]:
+        for line in [*_findings(results, name, room), *_exemptions(result, room)] or [""]:
             yield f"{begin}{line}".rstrip()
             begin = " " * (first + second + 2 * len(GAP))
 

@@ -117,7 +117,8 @@ def _evidence(replay: Replay) -> Iterator[str]:
         yield from ("Another bug:", *entry.lines(), "")
     if (subject := outcome.folder.subject()) is not None:
         yield indented(f"Tested: {subject.label}")
-    for warning in (*essentials.warnings(outcome), *map(vocabulary.plain, caveats(replay))):
+    warnings = () if outcome.results is None else essentials.of(outcome.results).warnings
+    for warning in (*warnings, *map(vocabulary.plain, caveats(replay))):
         yield indented(f"Warning: {warning}")
     if outcome.failure is not None:
         yield indented(f"Log: {outcome.folder.log}")

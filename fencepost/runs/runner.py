@@ -19,7 +19,6 @@ from rich.console import Console
 from rich.text import Text
 
 import checker
-from checker import run_warnings
 from checker.history import Event, HistoryError
 from checker.live.safety_monitor import Alarm, Monitor
 from cluster import places, registry, systems, venvs
@@ -262,7 +261,6 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
             results=results,
             steps=tuple(step_table.lines(history.events)),
             extent=essentials.extent(history.events, results),
-            exceptions=run_warnings.exceptions(history.operations),
         )
         timed_log.limit(folder, history, results)
         progress.enter("drawing")

@@ -13,9 +13,12 @@ from cluster.plurals import counted
 from fencepost.exits import Exit
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.report import bug_entry
+from fencepost.runs.results import essentials
+from fencepost.runs.results.caveats import caveats as run_caveats
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.tables import row
+from fencepost.stored_results import results_of
 from fencepost.suites import leads, lock_test_failures
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.lock_test_failures import caveats_of
@@ -134,7 +137,11 @@ def _with_verdict(summary: Summary, line: str) -> Text:
 
 
 def _caveats(entry: Entry) -> list[str]:
-    lines = [escape_controls(caveat) for caveat in caveats_of(entry) if caveat not in entry.message]
+    if entry.status is Status.PASSED and not lock_test_failures.is_test(entry):
+        found = run_caveats(essentials.of(results_of(entry.results)))
+    else:
+        found = caveats_of(entry)
+    lines = [escape_controls(caveat) for caveat in found if caveat not in entry.message]
     more = len(lines) - CAVEATS_MAX
     return lines if more <= 1 else [*lines[:CAVEATS_MAX], f"and {more} more caveats in the run's report"]
 

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from checker import story
-from checker.claims import unexpected_exceptions
+from checker.claims import release_answers, unexpected_exceptions
 from checker.history import Event
-from checker.run_warnings import message_kind
+from checker.run_warnings import is_about_exceptions, message_kind
+from checker.severity import is_safety
 from checker.timeline import NANOSECONDS
 from checker.verdict import Results, Verdict
 from cluster.plurals import counted
-from fencepost.exits import Exit
-from fencepost.runs.results.outcome import Outcome
 
 
 def extent(events: Sequence[Event], results: Results) -> str:
@@ -25,20 +25,35 @@ def extent(events: Sequence[Event], results: Results) -> str:
     return f"{rounds:,} rounds, {work}" if rounds > 1 else work
 
 
-def warnings(outcome: Outcome) -> Iterator[str]:
-    """Yield one warning of each kind, without the exceptions that the check `errors` has accounted for."""
-    if outcome.results is None:
-        return
+def of(results: Results) -> Results:
+    """Return the results with only the warnings and known limits that a terminal shows without `-v`."""
+    claims = {
+        name: result if _exempts_harm(name) else replace(result, exempted={}) for name, result in results.claims.items()
+    }
+    return replace(results, claims=claims, warnings=tuple(_warnings(results)))
+
+
+def _exempts_harm(claim: str) -> bool:
+    """Return whether a check's exemptions are unsafe behaviour, rather than calls that a fault disturbed."""
+    # `answers` exempts each answer after a fault, even a true one.
+    return is_safety(claim) and claim != release_answers.CLAIM
+
+
+def _warnings(results: Results) -> Iterator[str]:
+    """Yield one warning of each kind. All exceptions are one kind."""
     by_kind: dict[str, list[str]] = {}
-    for warning in outcome.results.warnings:
-        if warning not in outcome.exceptions:
+    for warning in results.warnings:
+        if not is_about_exceptions(warning):
             by_kind.setdefault(message_kind(warning), []).append(warning)
-    groups = list(by_kind.values())
-    # That check fails for an exception that no fault explains. But any exception may be why a verdict is missing.
-    errors = outcome.results.claims.get(unexpected_exceptions.CLAIM)
-    is_checked = errors is not None and errors.verdict is not Verdict.NOT_PROMISED
-    has_verdict = outcome.exit in (Exit.VALID, Exit.VIOLATED)
-    if outcome.exceptions and not (is_checked and has_verdict):
-        groups.append(list(outcome.exceptions))
-    for first, *others in groups:
+        elif not _accounts_for_exceptions(results):
+            by_kind.setdefault("exceptions", []).append(warning)
+    for first, *others in by_kind.values():
         yield f"{first}; the report has {len(others):,} more like this" if others else first
+
+
+def _accounts_for_exceptions(results: Results) -> bool:
+    """Return whether each exception is either harmless, or shown as a violation of `errors`."""
+    if results.verdict is Verdict.UNKNOWN:
+        return False  # even an exception that a fault explains may be why there is no verdict
+    errors = results.claims.get(unexpected_exceptions.CLAIM)
+    return errors is not None and errors.verdict is not Verdict.NOT_PROMISED

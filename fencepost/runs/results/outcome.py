@@ -47,8 +47,6 @@ class Outcome:
     steps: tuple[str, ...] = ()
     #: How much the run did, for its last line.
     extent: str = ""
-    #: Those of the results' warnings that list the library's exceptions.
-    exceptions: tuple[str, ...] = ()
 
     @property
     def signal(self) -> str | None:

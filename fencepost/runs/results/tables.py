@@ -46,7 +46,7 @@ def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
     if outcome.scenario.expect.excused and outcome.expected:
         excused = ", ".join(outcome.scenario.expect.excused)
         parts.append(row("expected", f"{excused} may be unknown, as a fault breaks an assumption: met"))
-    if outcome.enough is not None:
+    if outcome.enough is not None and (verbose or not outcome.steps):  # a story's steps show where it stopped
         parts.append(row("stopped", f"at the first violation: {outcome.enough}"))
     if outcome.interrupted is not None:
         partial = ": there is no verdict" if results is None else "; the results cover what was recorded until then"
@@ -99,6 +99,7 @@ def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[s
     if verbose:
         yield from verdicts.results_lines(results, outcome.scenario.coverage)
         return
+    results = essentials.of(results)
     if entries:
         explained = results.violated if _shows_planted_bug(outcome) else {entry.claim for entry in entries}
         yield from verdicts.brief_lines(results, explained)
@@ -106,7 +107,7 @@ def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[s
         yield from verdicts.problem_lines(results, outcome.scenario.coverage)
     if outcome.exit is Exit.VALID or results.nothing_judged:
         yield from verdicts.scope_lines(results)
-    yield from verdicts.warning_lines(essentials.warnings(outcome))
+    yield from verdicts.warning_lines(results.warnings)
 
 
 def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> RenderableType:

@@ -6,8 +6,14 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
+from checker import run_warnings
+from checker.claims import unexpected_exceptions
+from checker.history import Event, History
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 from fencepost.runs.results import essentials, tables
+from fencepost.runs.results.result_entry import Entry
+from fencepost.suites.summary import Summary
+from fencepost.suites.tables import runs_table
 from tests.fencepost.outcomes import outcome
 
 EXCEPTIONS = ("acquire raised ConnectionError (900 times)", "release raised TimeoutError (70 times)")
@@ -16,7 +22,7 @@ PASSED = ClaimResult(Verdict.VALID, judged=50)
 
 def ended(claims, *warnings, **fields):
     checked = Results({"fencing": PASSED, **claims}, {"ok": 9000}, {"kills": 0}, 0.1, (*warnings, *EXCEPTIONS))
-    return replace(outcome(checked), exceptions=EXCEPTIONS, extent=essentials.extent([], checked), **fields)
+    return replace(outcome(checked), extent=essentials.extent([], checked), **fields)
 
 
 def shown(end, *, verbose=False):
@@ -41,14 +47,35 @@ def test_a_pass_under_load_leaves_what_its_faults_explain_to_verbose():
     ids=["not checked", "not promised", "no verdict"],
 )
 def test_the_most_frequent_exception_shows_unless_it_is_known_to_be_harmless(claims):
-    (warning,) = essentials.warnings(ended(claims))
+    (warning,) = essentials.of(ended(claims).results).warnings
     assert warning.startswith(EXCEPTIONS[0])
 
 
 def test_each_kind_of_warning_shows_once():
     exits = [f"n{node} exited after a full disk" for node in (1, 2, 3)]
-    first, second = essentials.warnings(ended({"errors": PASSED}, *exits, "the step own was skipped"))
+    first, second = essentials.of(ended({"errors": PASSED}, *exits, "the step own was skipped").results).warnings
     assert (first.startswith(exits[0]), second) == (True, "the step own was skipped")
+
+
+def test_exceptions_are_told_apart_from_advice_about_them():
+    events = []
+    for client, name in enumerate("ABCDEFG"):
+        call = {"process": client, "f": "acquire", "key": "k"}
+        events.append(Event(index=2 * client, time=client, type="invoke", value={"lease_ms": 1, "wait_ms": 0}, **call))
+        events.append(Event(index=2 * client + 1, time=client, type="info", error=f"raised {name}: a\nb", **call))
+    listed = run_warnings.exceptions(History.of(events).operations)
+    refusals = replace(PASSED, exempted={unexpected_exceptions.UNDECLARED_REFUSAL: 2})
+    advice = tuple(unexpected_exceptions.warnings(refusals))
+    assert (len(listed), len(advice)) == (run_warnings.EXCEPTIONS_MAX + 1, 1)
+    assert essentials.of(ended({"errors": refusals}, *listed, *advice).results).warnings == advice
+
+
+def test_a_suite_shows_as_little_of_a_passing_run(tmp_path):
+    limits = {"errors": {"exception after a fault": 4321}, "mutual-exclusion": {"failover": 1}}
+    end = ended({name: replace(PASSED, exempted=exempted) for name, exempted in limits.items()})
+    console = Console(file=io.StringIO(), width=200)
+    console.print(runs_table(Summary("night"), [Entry(tmp_path, "race", end.status, results=end.to_dict())]))
+    assert [word for word in ("4,321", "raised", "failover") if word in console.file.getvalue()] == ["failover"]
 
 
 def test_a_pass_names_what_weakens_it():
