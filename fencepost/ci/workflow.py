@@ -26,7 +26,7 @@ from fencepost.locktest import seeded_runs
 from fencepost.scenario import Scenario, ScenarioError, adapters, fault_plan, load, prebuilt_images, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from fencepost.scenario.syntax.yaml_document import open_yaml
+from fencepost.scenario.syntax.yaml_document import Item, open_yaml
 
 SUITE = Path("ci/fencepost.yaml")
 WORKFLOWS = {"github": Path(".github/workflows/fencepost.yml"), "gitlab": Path(".gitlab-ci.yml")}
@@ -159,11 +159,16 @@ def _scenario_files(folder: Path) -> Iterator[Path]:
     for file in source_files(folder):
         if file.suffix in (".yaml", ".yml") and not file.with_name("versions.json").exists():
             with contextlib.suppress(ScenarioError):
-                document = open_yaml(file, "a scenario")
-                if any(
-                    all(map(document.has_field, pair)) for pair in (("workload", "time_limit"), ("library", "test"))
-                ):
+                if _is_scenario(open_yaml(file, "a scenario")):
                     yield file
+
+
+def _is_scenario(document: Item) -> bool:
+    """Return whether a YAML file is a scenario. Other tools' files may have a `workload` too."""
+    if document.has_field("workload", "steps") or document.has_field("workload", "load"):
+        return True  # a story needs no time limit
+    pairs = ("workload", "time_limit"), ("workload", "nemesis"), ("library", "test")
+    return any(all(map(document.has_field, pair)) for pair in pairs)
 
 
 def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: str, builds: Sequence[str]) -> str:

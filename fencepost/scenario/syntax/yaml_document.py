@@ -198,9 +198,14 @@ class Item:
                 self.document.add_problem(item.path, wrong.found, wrong.remedy)
         return tuple(values)
 
-    def has_field(self, name: str) -> bool:
-        """Return whether the value is a mapping that has this field."""
-        return isinstance(self.node, yaml.MappingNode) and any(key.value == name for key, _ in self.node.value)
+    def has_field(self, *names: str) -> bool:
+        """Return whether the value is a mapping that has this field. Each further name is a field inside the last."""
+        node: yaml.Node | None = self.node
+        for name in names:
+            if not isinstance(node, yaml.MappingNode):
+                return False
+            node = next((value for key, value in node.value if key.value == name), None)
+        return node is not None
 
     def is_empty(self) -> bool:
         """Return whether the value is an empty list."""

@@ -63,6 +63,14 @@ def test_a_violation_fails_only_the_first_night(tmp_path, provider):
     assert subprocess.run(command, shell=True, cwd=second, env=variables).returncode == 0
 
 
+def test_the_suite_has_every_story_and_no_other_tools_workload(tmp_path):
+    fencepost("new", "story", cwd=tmp_path)
+    stories = {f"../{file.name}" for file in tmp_path.glob("*.yaml")}
+    (tmp_path / "values.yaml").write_text("workload: {kind: StatefulSet}")
+    assert fencepost("new", "ci", cwd=tmp_path).returncode == 0
+    assert set(yaml.safe_load((tmp_path / SUITE).read_text())["scenarios"]) == stories
+
+
 def test_it_installs_the_server_and_this_fencepost_and_overwrites_nothing(tmp_path):
     assert "no scenarios" in fencepost("new", "ci", cwd=tmp_path).stderr
     make(tmp_path, "1.0")
