@@ -93,6 +93,10 @@ def is_removal(request: Record) -> bool:
     return request.file and verb(request) in _REMOVALS
 
 
+def deletes(request: Record) -> bool:
+    return is_removal(request) or verb(request) in ("DEL", "UNLINK", "GETDEL", "DELETE", "delete")
+
+
 def takes_kernel_lock(request: Record) -> bool:
     return request.file and verb(request) in file_operations.LOCKS
 

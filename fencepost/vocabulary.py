@@ -67,6 +67,7 @@ FIXES = {
     "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
     "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",
     "a lease that starts before the wait": "start the lease when the lock is granted, and not before the first attempt",
+    "a session without a heartbeat": "renew the session in the background, several times within its timeout",
 }
 #: The fixes that differ for a file lock, which has no server to make a step atomic.
 FILE_FIXES = {
@@ -76,6 +77,7 @@ FILE_FIXES = {
     "client clocks": "take a lock over only after seeing it unchanged for a lease, on a monotonic clock",
     "a token drawn outside the lock": "draw the token while holding the lock",
 }
+CREATE_EXCLUSIVELY = 'create the file exclusively, with open(path, "x") or O_EXCL, so that a second creation fails'
 
 
 def state(name: str) -> str:
@@ -113,7 +115,7 @@ def plain(text: str) -> str:
     key = r"(?:\block )?(?<![\w/'-])c\d+-k(\d+)(?![\w'-]|\.\w)"
     text = re.sub(key, lambda found: "the lock" if found[1] == "1" else f"lock {found[1]}", text)
     text = re.sub(r"^[Kk]ey 'c\d+-k\d+': (.)", lambda found: found[1].upper(), text)
-    text = text.replace("its grant was still in force", "it did").replace(
+    text = text.replace("its grant was still in force", "it should have").replace(
         "client held it, but", "client held the lock, but"
     )
     return re.sub(r"no acquire succeeded from (\d+\.\d+) s to (\d+\.\d+) s", _failed_acquires, text)
@@ -148,6 +150,7 @@ CLAIMS = {claim.name: claim.description for claim in catalog.CATALOG.values()}
 #: What a violation means for the programs that trust the lock.
 MEANINGS = {claim.name: claim.meaning for claim in catalog.CATALOG.values() if claim.meaning}
 MEANING_WITHOUT_LEASE = catalog.MEANING_WITHOUT_LEASE
+MEANING_OF_OUTAGE = ("The service should have answered these calls by then, but they kept failing.",)
 MEANING_OF_LATE_RENEWAL = (
     "Once a lease has expired, another client may get the lock. A renewal by the former holder must then fail.",
     "Here it succeeded, so that client went on as if it had held the lock all along.",

@@ -15,8 +15,9 @@ from typing import NamedTuple
 from checker.history import NEMESIS
 from checker.timeline import ANSWERS_AGAIN
 from cluster.places.base import Place, SupportsNodeInspection
-from cluster.systems.base import NodeStatus, NodeUnreachable
+from cluster.systems.base import NodeStatus, NodeUnreachable, roles
 from nemesis.nemesis import Recorder
+from nemesis.roles import PRIMARY
 from nemesis.targets import Leader, ask_node
 
 #: A leader that lasts less than this may be missed, but faster polling would add noticeable load.
@@ -33,6 +34,9 @@ REPLICATED = frozenset({"grants", "releases", "expiries"})
 
 #: Per-node counters that can trigger faults but are left out of the run's totals.
 PER_NODE = frozenset({"snapshots"})
+
+#: The event of a node that begins to call itself the primary. Unlike a leader, it has no term to prove that.
+BECAME_PRIMARY = "primary"
 
 
 class _Reading(NamedTuple):
@@ -108,6 +112,7 @@ class Monitor:
         self._latest: dict[str, NodeStatus | None] = dict.fromkeys(place.nodes)
         self._counted: dict[tuple[str, int], Mapping[str, int]] = {}
         self._clocks = ClockSamples()
+        self._roles: dict[str, str | None] = {}
 
     @property
     def leader(self) -> Leader | None:
@@ -196,6 +201,9 @@ class Monitor:
         self._counted[node, status.incarnation] = status.counters
         if status.leads:
             self._see(Leader.of(status))
+        elif status.role == PRIMARY != self._roles.get(node) and PRIMARY in roles(self._place.system):
+            self._record(NEMESIS, "info", BECAME_PRIMARY, value={"node": node})
+        self._roles[node] = status.role
 
     def _see(self, leader: Leader) -> None:
         """Record a new leader. Two leaders in one term are a bug in the system, so both are recorded."""

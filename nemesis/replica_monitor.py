@@ -11,6 +11,7 @@ import contextlib
 from collections.abc import Awaitable, Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from checker.claims.replica_digests import EVENT, Reading, Round
 from checker.history import NEMESIS
@@ -39,6 +40,7 @@ class ReplicaMonitor:
         has_probe = self._probe is not None or isinstance(place.system, SupportsReplicaStates)
         self._enabled = has_probe and len(place.nodes) > 1
         self._recorded: Round | None = None
+        self._compared: set[str] = set()
         #: How long each node's latest reading took.
         self._took_s: dict[str, float] = {}
 
@@ -50,16 +52,33 @@ class ReplicaMonitor:
             await asyncio.sleep(max(INTERVAL_S, cost_s / POLLING_SHARE_MAX))
             await self._take_round(self._place.nodes)
 
-    async def read_settled(self, nodes: Sequence[str]) -> None:
-        """Read nodes that have no faults and little load, until all that answer were compared or CATCH_UP_S is over."""
+    async def read_settled(self, nodes: Sequence[str], recovery_s: float = 0) -> None:
+        """Read nodes that have no faults and little load, until all that answer were compared or CATCH_UP_S is over.
+
+        A node that is behind then has `recovery_s` to make any progress.
+        """
         time = asyncio.get_running_loop().time
         deadline = time() + CATCH_UP_S
         while self._enabled:
             taken = await self._take_round(nodes)
             compared = {reading.node for pair in taken.pairs() for reading in pair}
             if compared == {reading.node for reading in taken.readings} or time() >= deadline:
+                await self._await_progress(nodes, taken, recovery_s)
                 return
             await asyncio.sleep(CATCH_UP_INTERVAL_S)
+
+    async def _await_progress(self, nodes: Sequence[str], first: Round, recovery_s: float) -> None:
+        time = asyncio.get_running_loop().time
+        deadline = time() + recovery_s
+        # Positions that never met may not count the same thing.
+        stalled = [node for node in first.behind() if node in self._compared]
+        while stalled and recovery_s:
+            await asyncio.sleep(CATCH_UP_INTERVAL_S)
+            taken = await self._take_round(nodes)
+            stalled = [node for node in stalled if taken.positions().get(node) == first.positions()[node]]
+            if stalled and time() >= deadline:
+                self._note(replace(taken, stalled=tuple(stalled)))
+                return
 
     async def _take_round(self, nodes: Sequence[str]) -> Round:
         answers = await all_of(self._read(node) for node in nodes)
@@ -67,10 +86,14 @@ class ReplicaMonitor:
         readings += await self._read_past(readings)
         error = next((answer for answer in answers if isinstance(answer, str)), None)
         taken = Round(tuple(readings), error)
+        self._compared.update(reading.node for pair in taken.pairs() for reading in pair)
+        self._note(taken)
+        return taken
+
+    def _note(self, taken: Round) -> None:
         if taken != self._recorded:
             self._recorded = taken
             self._record(NEMESIS, "info", EVENT, value=msgspec.to_builtins(taken))
-        return taken
 
     async def _read(self, node: str) -> Reading | str:
         """Return the node's reading, or why there is none."""

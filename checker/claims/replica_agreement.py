@@ -45,6 +45,8 @@ def check(
 ) -> ClaimResult:
     comparisons, differences = replica_digests.compare(history.events, timeline)
     if evidence is None and any(replica_digests.rounds(history.events)):
+        if not differences and (doubts := tuple(replica_digests.doubts(history.events))):
+            return ClaimResult(Verdict.UNKNOWN, doubts, {"comparisons": comparisons}, judged=comparisons)
         return _result(differences, {"comparisons": comparisons}, comparisons)
     if evidence is None:
         message = "there is no record of what the nodes applied: this place or system does not provide one"

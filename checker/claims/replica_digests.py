@@ -36,6 +36,22 @@ class Round(msgspec.Struct, frozen=True, omit_defaults=True):
 
     readings: tuple[Reading, ...] = ()
     error: str | None = None
+    #: The nodes that stayed `behind` after all faults, without any progress for as long as a recovery may take.
+    stalled: tuple[str, ...] = ()
+
+    def positions(self) -> dict[str, int]:
+        """Return each node's latest position. A node may also have been read at earlier ones."""
+        return {reading.node: reading.position for reading in sorted(self.readings, key=lambda one: one.position)}
+
+    def behind(self) -> list[str]:
+        """Return the nodes that most of their group are ahead of."""
+        positions, groups = self.positions(), {reading.node: reading.group for reading in self.readings}
+        found = []
+        for node, own in positions.items():
+            peers = [position for peer, position in positions.items() if groups[peer] == groups[node]]
+            if 2 * sum(position > own for position in peers) > len(peers):
+                found.append(node)
+        return found
 
     def pairs(self) -> Iterator[tuple[Reading, Reading]]:
         """Yield the pairs of readings that must have the same digest."""
@@ -94,6 +110,15 @@ def _finding(event: Event, first: Reading, second: Reading, since: int, timeline
         "between": [since, event.index],
     }
     return Finding(CLAIM, Verdict.INVALID, "\n".join(lines), faults=faults, data=data)
+
+
+def doubts(events: Iterable[Event]) -> Iterator[Finding]:
+    """Yield a finding for each node that stayed behind. It may have diverged or be slow: its digest cannot tell."""
+    for _, taken in rounds(events):
+        positions = taken.positions()
+        for node in sorted(positions.keys() & taken.stalled):
+            message = f"{node} stayed at position {positions[node]}, while others reached {max(positions.values())}"
+            yield Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "stalled", "nodes": [node]})
 
 
 def warnings(events: Iterable[Event]) -> Iterator[str]:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import json
 import logging
 import math
 import os
@@ -103,6 +104,8 @@ class LibraryClients:
         self._hosts: HostsClients | None = None
         self._networks: dict[str, client_network.ClientNetwork] = {}
         self._directory = Directory({})
+        #: Where each node listens, which a client may learn from the cluster. Only a trace needs this.
+        self.addresses: Mapping[str, Address] = {}
         #: The proxies that routes lead to, by their addresses.
         self.proxies: Mapping[Address, ProxyListener] = {}
         self._processes: dict[str, ClientProcess] = {}
@@ -298,6 +301,14 @@ class LibraryClients:
         variables = {line_trace.LIBRARY_VARIABLE: self.library}
         if self.traces:
             variables[line_trace.VARIABLE] = record + line_trace.SUFFIX
+            server = self._servers[client]
+            addresses = (
+                *self.addresses.items(),
+                *server.routes.items(),
+                *server.nodes.items(),
+                *self._directory.nodes.items(),
+            )
+            variables[line_trace.NODES_VARIABLE] = json.dumps({f"{at.host}:{at.port}": node for node, at in addresses})
         if launcher is not None and launcher.covers:
             variables[request_sites.VARIABLE] = record + request_sites.SUFFIX
             variables[line_coverage.VARIABLE] = record + line_coverage.SUFFIX

@@ -56,7 +56,7 @@ def explain(
     elif (test := result.read(run)) is not None:
         bug = bug_ids.of_failure(_failure(test, run, claim, number, as_json), run)
     elif claim is None and number == 1:
-        telling = (entry for entry in bug_entry.read(run) if entry.id or entry.is_diagnosed)
+        telling = (entry for entry in bug_entry.read(run) if entry.id or entry.is_diagnosed or entry.steps)
         bug = next((bug_ids.Found(entry, run) for entry in telling), None)
     if bug is not None:
         if bug.folder is None or not RunFolder(bug.folder).history.exists():

@@ -8,7 +8,7 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from checker import Finding
+from checker import Finding, Promises
 from checker.claims import availability, release_answers
 from checker.claims.catalog import EXCLUSION, OF_SEVERAL
 from checker.error_reasons import Reason
@@ -52,11 +52,19 @@ class Blame(Exchanges):
     """The evidence around one finding. Times are ns since the start of the run."""
 
     def __init__(
-        self, finding: Finding, history: History, wire: Sequence[Record], clients: int, *, on_files: bool = False
+        self,
+        finding: Finding,
+        history: History,
+        wire: Sequence[Record],
+        clients: int,
+        *,
+        on_files: bool = False,
+        promises: Promises | None = None,
     ) -> None:
         super().__init__(history, wire, clients)
         self.on_files = on_files or any(record.file for record in wire)
         self.finding = finding
+        self.promises = promises
         self.stale_token = bool(finding.data.get("stale_token"))
         cited = {one.index for one in finding.operations}
         #: The calls that the finding cites, in the order in which they ended.
@@ -264,6 +272,44 @@ class Blame(Exchanges):
         return next((one for one in writes if self.held_until < (self.arrival(one) or 0) < end), None)
 
     @cached_property
+    def refused_deletion(self) -> Record | None:
+        """The request with which the last refused acquire deleted something, although it had stored nothing."""
+        if not self.refusals or self.on_files:  # a client rightly removes a lock file that it takes for stale
+            return None
+        writes = self.writes(self.refusals[-1])
+        accepted = next((request for request in writes if not self.is_harmless(request)), None)
+        if accepted is None or accepted is writes[0] or self.reply(accepted) is None:
+            return None
+        return accepted if effects.deletes(accepted) else None
+
+    @cached_property
+    def second_creation(self) -> Record | None:
+        """The operation with which the second holder created the first one's lock file again, without an error."""
+        if self.overlap is None:
+            return None
+        creations = []
+        for grant in self.overlap:
+            writes = [one for one in self.writes(grant) if not self.is_harmless(one) and effects.verb(one) != "write"]
+            if len(writes) != 1 or not writes[0].file or effects.verb(writes[0]) != "create":
+                return None
+            creations.append(writes[0])
+        first, second = sorted(creations, key=lambda request: self.arrival(request) or OPEN)
+        if first.label != second.label or "ID" in effects.file_name(first):
+            return None
+        since, until = self.arrival(first) or 0, self.reply_arrival(second) or OPEN
+        requests = [record for record in self.wire if record.kind == "request"]
+        if any(effects.takes_kernel_lock(one) or effects.verb(one) == "read" for one in requests):
+            return None  # then it is not the file's existence that is the lock
+        if any(one.label == first.label and self.declined(one) for one in requests):
+            return None  # the creation is exclusive already
+        removals = filter(effects.is_removal, requests)
+        return (
+            None
+            if any(one.time <= until and since <= (self.reply_arrival(one) or OPEN) for one in removals)
+            else second
+        )
+
+    @cached_property
     def foreign_write(self) -> Record | None:
         """A former holder's renewal that overwrote its successor's lock, which its correct release could then free."""
         release = self._release_of_lost_grant
@@ -403,10 +449,12 @@ class Blame(Exchanges):
         """The request at fault, if the evidence singles one out."""
         if self.short_lease is not None or self.unwritten_grant is not None:
             return None
+        if self.second_creation is not None:
+            return self.second_creation
         if self.targeted is not None and self.targeted.file:  # a call's last file operation only cleans up
             return self.stale_removal or self.targeted
         renewal = self.late_renewal and self.last_request(self.late_renewal)
-        foreign = self.foreign_write or self.foreign_release or self.late_clean_up
+        foreign = self.foreign_write or self.foreign_release or self.late_clean_up or self.refused_deletion
         return foreign or renewal or self.stray_unlock or self.failed_release or self.targeted
 
     @cached_property

@@ -31,7 +31,7 @@ def find(blame: Blame) -> Culprit | None:
         return Culprit(blame.unwritten_grant)
     if mistake is None and (observed := observations.observe(blame).culprit) is not None:
         return observed
-    if blame.server_faults:
+    if blame.server_faults or (mistake is not None and mistake.name == mistakes.NO_HEARTBEAT):
         return None
     return _of_check(blame, mistake) if _misled(blame) else _of_violation(blame, mistake)
 

@@ -1,4 +1,4 @@
-"""Recognizes a grant that a client made up, because the node that it called was dead.
+"""Recognizes what a client did wrong while a node was dead: it made up a grant, or missed the failover.
 
 A driver may turn to another node, so a success alone shows nothing. The client stayed with the dead node if its next
 calls were refused a connection, and no call to that node got any other answer than a grant.
@@ -7,10 +7,15 @@ calls were refused a connection, and no call to that node got any other answer t
 from __future__ import annotations
 
 import re
+from typing import NamedTuple
 
+from checker.claims import acquire_timeouts, asserted, availability
+from checker.faults.traits import Topology, traits
 from checker.history import OPEN, Operation
+from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
 from fencepost.diagnosis.blame import Blame
+from nemesis.cluster_monitor import BECAME_PRIMARY
 from nemesis.kinds import KILL
 
 _REFUSED = re.compile("(?i)conn(ection)? ?refused")
@@ -35,3 +40,30 @@ def _grants_while_dead(blame: Blame, kill: Fault, node: str | None) -> bool:
         return False
     last_refused = {blame.client(call): call.index for call in calls if _REFUSED.search(call.error or "")}
     return any(grant.end < last_refused.get(blame.client(grant), 0) for grant in answered)
+
+
+class Failover(NamedTuple):
+    """A call that went on after `new` had taken over, at the time `since_ns`, from a node that was `dead`."""
+
+    call: Operation
+    dead: tuple[str, ...]
+    new: str
+    since_ns: int
+
+
+def outlasted_failover(blame: Blame) -> Failover | None:
+    """Return the failover after which the violation's last call still failed, or went on for over a second."""
+    if not blame.cited or blame.finding.claim not in (asserted.CLAIM, availability.CLAIM, acquire_timeouts.CLAIM):
+        return None
+    call = blame.cited[-1]
+    end = (call.completion or call.invoke).index
+    takeovers = [one for one in blame.history.events[:end] if one.f in ("leader", BECAME_PRIMARY) and one.value]
+    for fault in blame.server_faults if takeovers else ():
+        last = takeovers[-1]
+        if traits(fault.kind).topology is not Topology.DOWN or not fault.start < last.index < end < (
+            fault.healing or OPEN
+        ):
+            continue
+        if call.outcome == "info" or call.last_time - max(last.time, call.invoke.time) > NANOSECONDS:
+            return Failover(call, fault.targets, str((last.value or {}).get("node")), last.time)
+    return None

@@ -7,11 +7,15 @@ further violations. Their evidence points to the wrong call. So the first violat
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+import re
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
 
 from checker import Finding
 from checker.claims import asserted, log_messages, replica_digests
+from checker.history import Event
 from checker.severity import is_safety, worst_first
+from checker.timeline import NANOSECONDS
 
 
 def shown_s(finding: Finding) -> float:
@@ -21,8 +25,43 @@ def shown_s(finding: Finding) -> float:
     return float(max(ends_s, default=finding.data.get(recorded, math.inf)))
 
 
+def shown_at(finding: Finding, events: Sequence[Event]) -> int:
+    """Return the position at which a history had shown a violation; its last if that is about the whole run."""
+    data, last = finding.data, len(events) - 1
+    if finding.operations:
+        return min(last, max(call.end or call.index for call in finding.operations))
+    if (time_s := _recorded_s(finding)) is not None:
+        return max(0, bisect_right(events, time_s, key=lambda event: event.time / NANOSECONDS) - 1)
+    # The index of `agreement` is one of the nodes' log.
+    return last if finding.claim == replica_digests.CLAIM else min(last, int(data.get("index", last)))
+
+
+def _recorded_s(finding: Finding) -> float | None:
+    """Return when (s) a node showed a violation that no call did, if that is known."""
+    data = finding.data
+    if applied_ns := [entry["at_ns"] for entry in data.get("entries", ()) if entry["at_ns"] is not None]:
+        return float(max(applied_ns) / NANOSECONDS)
+    if data.get("kind") == "failure" and (failed := re.search(r" at (\d+\.\d+) s", finding.message)):
+        return float(failed[1])
+    time_s: float | None = data.get("read_s", data.get("exited_s"))
+    return time_s
+
+
 def share_a_call(finding: Finding, other: Finding) -> bool:
     return not {call.index for call in finding.operations}.isdisjoint(call.index for call in other.operations)
+
+
+def is_one_failure(finding: Finding, other: Finding) -> bool:
+    """Return whether one is a failed `expect`, and the other the violation behind it or its aftermath on that lock."""
+    if (finding.claim == asserted.CLAIM) == (other.claim == asserted.CLAIM):
+        return False
+    step, violation = (finding, other) if finding.claim == asserted.CLAIM else (other, finding)
+    if not step.operations or not violation.operations:
+        return False
+    if step.key == violation.key:
+        return share_a_call(step, violation) or not is_safety(violation.claim)
+    failed, last = step.operations[-1], violation.operations[-1]
+    return violation.key is None and (failed.f, failed.type) == (last.f, last.type)
 
 
 def _stands_for(worse: Finding, finding: Finding) -> bool:

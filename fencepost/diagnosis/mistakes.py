@@ -20,7 +20,7 @@ from checker.severity import is_safety
 from cluster.wire.log import Record
 from fencepost import request_effects as effects
 from fencepost import vocabulary
-from fencepost.diagnosis import dead_nodes
+from fencepost.diagnosis import dead_nodes, silent_clients
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.request_effects import AFTERMATH
 from nemesis.faults.clients import client_name
@@ -34,6 +34,8 @@ _Entry = TypeVar("_Entry", bound="DataclassInstance")
 
 SPENT_WAIT = "a lease that starts before the wait"
 UNREPLICATED = "an unreplicated grant"
+CHECK_THEN_ACT = "check then act"
+NO_HEARTBEAT = "a session without a heartbeat"
 UNWRITTEN = "a grant without a write"
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
@@ -44,6 +46,10 @@ class Mistake(msgspec.Struct, frozen=True):
     name: str
     seen: str
     on_files: bool = False
+    #: A simpler fix than the usual one, if the evidence allows it.
+    fix: str = ""
+    #: What happened, if the failed check would blame an answer that was true.
+    sentence: str = ""
 
     @property
     def page(self) -> str:
@@ -54,7 +60,9 @@ class Mistake(msgspec.Struct, frozen=True):
         fix = vocabulary.FIXES.get(self.name, self.name)
         if self.on_files:
             fix = vocabulary.FILE_FIXES.get(self.name, fix)
-        return replace(entry, cause=vocabulary.plain(self.seen), fix=fix, docs=self.page)
+        if self.sentence:
+            entry = replace(entry, sentence=self.sentence)
+        return replace(entry, cause=vocabulary.plain(self.seen), fix=self.fix or fix, docs=self.page)
 
 
 def _silent_election(blame: Blame) -> str | None:
@@ -194,6 +202,12 @@ def _blind_retry(blame: Blame) -> str | None:
     return None
 
 
+def _check_then_act(blame: Blame) -> str | None:
+    if (creation := blame.second_creation) is None:
+        return _interleaved(blame)
+    return f"{creation.label} succeeded for {creation.client.replace('-', ' ')}, although the holder's file existed"
+
+
 def _interleaved(blame: Blame) -> str | None:
     """Describe another client's grant between two different requests of the call at fault, if there was one."""
     if (call := blame.call) is None or not (is_safety(blame.finding.claim) or call.f == "renew"):
@@ -302,6 +316,9 @@ def _refused_write(blame: Blame) -> str | None:
         return None
     if blame.is_harmless(request):
         return None
+    if request is blame.refused_deletion:
+        sender, holder = blame.client(call), blame.client(grants[0])
+        return f"{request.label} from client {sender} reached the server while client {holder} held the lock"
     during = blame.finding.claim in EXCLUSION and end_of(grants[0]) < (blame.arrival(request) or 0) < end_of(grants[-1])
     return f"the lock ended early after {request.label} of another client's refused acquire" if during else None
 
@@ -323,6 +340,15 @@ def _stray_unlock(blame: Blame) -> str | None:
     )
 
 
+def _no_heartbeat(blame: Blame) -> str | None:
+    if (silence := silent_clients.find(blame)) is None:
+        return None
+    return (
+        f"client {silence.client} sent no request for {silence.seconds:.1f} s, although its session lasts"
+        f" {silence.session_s:g} s"
+    )
+
+
 #: By the heading of the manual's section. The first match wins, so the more specific rules come first.
 RULES: dict[str, Callable[[Blame], str | None]] = {
     SPENT_WAIT: _spent_wait,
@@ -337,19 +363,32 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "a token drawn outside the lock": _token_outside_lock,
     "a deleted lock file": _deleted_file,
     "an empty lock file": _empty_file,
-    "check then act": _interleaved,
+    CHECK_THEN_ACT: _check_then_act,
     "release without an owner check": _unchecked_release,
     "renewal without an owner check": _unchecked_renewal,
     "a refused acquire that writes": _refused_write,
+    NO_HEARTBEAT: _no_heartbeat,
 }
 #: These are in no single call, so the request that a fault hit says nothing about their place.
-OF_DESIGN = (SPENT_WAIT, "client clocks", UNREPLICATED, "no local deadline")
+OF_DESIGN = (SPENT_WAIT, "client clocks", UNREPLICATED, "no local deadline", NO_HEARTBEAT)
 
 
 def recognize(blame: Blame) -> Mistake | None:
     if not blame.cited:  # a process crashed, which none of these mistakes explains
         return None
-    return next((Mistake(name, seen, blame.on_files) for name, rule in RULES.items() if (seen := rule(blame))), None)
+    for name, rule in RULES.items():
+        if seen := rule(blame):
+            return _in_detail(Mistake(name, seen, blame.on_files), blame)
+    return None
+
+
+def _in_detail(mistake: Mistake, blame: Blame) -> Mistake:
+    if mistake.name == CHECK_THEN_ACT and blame.second_creation is not None:
+        return msgspec.structs.replace(mistake, fix=vocabulary.CREATE_EXCLUSIVELY)
+    if mistake.name == NO_HEARTBEAT and not blame.overlap and (silence := silent_clients.find(blame)) and silence.held:
+        sentence = f"Lost lock: client {silence.client} was alive, and lost its lock without any fault"
+        return msgspec.structs.replace(mistake, sentence=sentence)
+    return mistake
 
 
 def blames_client(mistake: Mistake | None) -> bool:

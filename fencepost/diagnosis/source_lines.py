@@ -10,7 +10,7 @@ from __future__ import annotations
 import linecache
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import NamedTuple
 
@@ -21,11 +21,11 @@ from checker.operations import LOST
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
 from fencepost import request_effects, secret_files
-from fencepost.diagnosis import culprit, mistakes, observations
+from fencepost.diagnosis import culprit, dead_nodes, mistakes, observations
 from fencepost.diagnosis.blame import EXIT, Blame, end_of, start_of
 from fencepost.diagnosis.client_traces import Entry, Traces
 from fencepost.diagnosis.frames import Frame, Source
-from fencepost.diagnosis.observations.observation import Culprit, Observation
+from fencepost.diagnosis.observations.observation import Culprit, Observation, seconds
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
 from nemesis.faults.clients import client_name
 
@@ -47,7 +47,9 @@ class Line(NamedTuple):
 
 def find(blame: Blame, traces: Traces) -> Line | None:
     """Return the line at fault, or None if the clients were not traced or the evidence names no line."""
-    if (line := _removal(blame, traces) or _entered_unwritten(blame, traces)) is not None:
+    if (
+        line := _removal(blame, traces) or _entered_unwritten(blame, traces) or _missed_failover(blame, traces)
+    ) is not None:
         return line
     if (found := culprit.find(blame)) is None:
         return None
@@ -64,6 +66,32 @@ def find(blame: Blame, traces: Traces) -> Line | None:
     if entry is None or not entry.frames:
         return None
     return _despite_failure(found, entry, during, blame) or Line(client, entry, _because(did, found.why))
+
+
+def may_find(blame: Blame) -> bool:
+    """Return whether `find` could name a line if the clients had been traced."""
+    return culprit.find(blame) is not None or dead_nodes.outlasted_failover(blame) is not None
+
+
+def _missed_failover(blame: Blame, traces: Traces) -> Line | None:
+    """Return the line that retried a dead node after a failover, without trying another in between."""
+    if (failover := dead_nodes.outlasted_failover(blame)) is None:
+        return None
+    call = failover.call
+    client = client_name(blame.client(call))
+    known = {entry.detail for entry in traces.by_client.get(client, ()) if entry.kind == line_trace.CONNECT}
+    later = (entry for entry in _during(call, blame, traces) if entry.time > failover.since_ns)
+    attempts = (entry for entry in later if entry.kind == line_trace.CONNECT)
+    futile = list(takewhile(lambda entry: entry.detail in failover.dead, attempts))
+    if len(futile) < 2 or known <= set(failover.dead):  # a client of one node has no other choice
+        return None
+    last = futile[-1]
+    observed = Observation(
+        f"{failover.new} had taken over, but {blame.named(call)} kept connecting to {last.detail}:"
+        f" {len(futile)} times in the next {seconds(last.time - failover.since_ns)}",
+        "look the primary up again before each retry",
+    )
+    return Line(client, last, f"kept connecting to {last.detail}", True, observed)
 
 
 def _removal(blame: Blame, traces: Traces) -> Line | None:

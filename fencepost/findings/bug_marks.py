@@ -23,7 +23,7 @@ OF_ONE_CALL = (lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM, u
 #: The weakness of every bug that a search finds after a fault.
 RANDOM_FAULTS = "random faults"
 #: Which write a cluster loses is chance, and any bug can make its replicas diverge.
-_SAME_DIAGNOSIS = {"lost release": "lost grant", "replicas diverged": ""}
+_SAME_DIAGNOSIS = {"lost release": "lost grant", "lost renewal": "lost grant", "replicas diverged": ""}
 _TOKEN_WENT_BACK = "token went back"
 
 

@@ -100,7 +100,11 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
         .render(
             about=about,
             story=explanation,
-            entries=[entry for entry in stored if entry.claim in checked.violated and (entry.id or entry.is_diagnosed)],
+            entries=[
+                entry
+                for entry in stored
+                if entry.claim in checked.violated and (entry.id or entry.is_diagnosed or entry.steps)
+            ],
             log_rows=[] if explanation is None else _log_rows(explanation),
             severity=severity.headline_of(checked),
             warnings=checked.warnings,

@@ -23,9 +23,8 @@ from fencepost.atomic_files import write_json
 from fencepost.command_hints import NAME, command
 from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.diagnosis.frames import Source
-from fencepost.report import node_logs
+from fencepost.report import log_lines
 from fencepost.report.request_diagram import Diagram
-from fencepost.run_folder import RunFolder
 from fencepost.terminal_escaping import escape_controls, indented
 
 FILE = "bugs.json"
@@ -38,6 +37,9 @@ VERBATIM = ("", "Before", "Logs", "Docs", "Calls", "Report", "Bisect", "Replay")
 #: The lines of `Where` beside the place and its code, in a summary without `-v`.
 CALLERS_MAX = 3
 _THROUGH, _CALLED_FROM = "through ", "called from "
+_AFTER_TIME = " s  "
+#: The space in "1.5 s", and what stands in for it while a line is wrapped.
+_BEFORE_UNIT, _NO_BREAK = re.compile(r"(?<=\d) (?=s\b)"), "\N{OPEN BOX}"
 #: The file, line and function with which `Where` begins if the clients were traced.
 _LINE = re.compile(r".+?:\d+ in \S+")
 
@@ -46,12 +48,20 @@ Row = tuple[str, str]
 
 
 @dataclass(frozen=True, slots=True)
+class Evidence:
+    """Indexes of `history.jsonl` and of `wire.jsonl`. A call is given by its invocation."""
+
+    events: tuple[int, ...] = ()
+    requests: tuple[int, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class BugEntry:
     """One bug. A field that the evidence does not fill is empty.
 
-    `where` has the place, followed by its code and its callers. `docs` is the manual's page on the `fix`. A bug that
-    matches no known mistake has what was `seen` instead, and a `hint` if that calls for one. `more` has further rows,
-    such as the bug's other symptoms. A bug of a cluster has the `steps` that led to it, and lines of its nodes' `logs`.
+    `where` has the place, followed by its code and its callers. `docs` is the manual's page on the `fix`. `steps` has
+    the facts that led to it. A bug that matches no known mistake may have a note on what was `seen`, and a `hint`.
+    `more` has further rows, such as the bug's other symptoms. A bug of a cluster has lines of its nodes' `logs`.
     """
 
     claim: str
@@ -73,6 +83,10 @@ class BugEntry:
     logs: tuple[str, ...] = ()
     #: What went wrong first in a cluster, such as "lost grant".
     diagnosis: str = ""
+    #: What supports each of the `steps`. Earlier releases stored none.
+    evidence: tuple[Evidence, ...] = ()
+    #: The other failed checks that this entry explains.
+    covers: tuple[str, ...] = ()
 
     @property
     def kind(self) -> str:
@@ -93,8 +107,8 @@ class BugEntry:
 
     @property
     def is_diagnosed(self) -> bool:
-        """Whether it says more than the checker's finding does."""
-        return bool(self.where or self.cause or self.steps or self.seen)
+        """Whether it says more than the checker's finding and the history do."""
+        return bool(self.where or self.cause or self.diagnosis or self.seen or self.hint)
 
     def with_few_callers(self) -> BugEntry:
         """Return the entry with at most `CALLERS_MAX` other frames. The adapter's and the nearest callers say most."""
@@ -115,7 +129,7 @@ class BugEntry:
             ("Cause", self.cause),
             ("Fix", self.fix),
             ("Docs", self.docs and f"{NAME} docs {self.docs}"),
-            ("Seen", self.seen),
+            ("Note" if self.steps else "Seen", self.seen),
             ("Hint", self.hint),
             *labelled("Logs", self.logs),
             *self.more,
@@ -133,6 +147,12 @@ class BugEntry:
             label = " " * len(prefix) + (name and f"{name}:").ljust(8)
             if name == "Docs":  # here, the reader can start Fencepost as this process was started
                 yield indented(label + command(["docs", self.docs]))
+            elif text in self.steps:
+                time, gap, fact = text.partition(_AFTER_TIME)
+                lines = wrapped(label + time + gap, _BEFORE_UNIT.sub(_NO_BREAK, fact))
+                yield from (line.replace(_NO_BREAK, " ") for line in lines)
+            elif text in self.logs and not verbose:
+                yield indented(label + log_lines.shortened(text, LOG_WIDTH))
             elif self.is_code(name):
                 yield indented(label + text)
             else:
@@ -222,21 +242,23 @@ def _code_span(text: str) -> str:
     return escaped(text) if re.search(r"[`\n]|<\S", text) else f"`{escape_controls(text)}`"
 
 
-def diagnosed(diagnosis: Diagnosis, entry: BugEntry, run: RunFolder | None) -> BugEntry:
-    """Return the entry with the diagnosis of its cluster, and with what the nodes of that `run` logged meanwhile."""
-    times = [f"{time / NANOSECONDS:.2f} s" for time, _ in diagnosis.seen]
+def timed(steps: Sequence[tuple[int, str]]) -> tuple[str, ...]:
+    """Return the lines of `Seen` for texts with their times in ns."""
+    times = [f"{time / NANOSECONDS:.3f}" for time, _ in steps]
     width = max(map(len, times), default=0)
-    steps = (f"{time:<{width}}  {text}" for time, (_, text) in zip(times, diagnosis.seen, strict=True))
-    moments = [time for time, _ in diagnosis.seen]
+    return tuple(f"{time:>{width}}{_AFTER_TIME}{text}" for time, (_, text) in zip(times, steps, strict=True))
+
+
+def diagnosed(diagnosis: Diagnosis, entry: BugEntry) -> BugEntry:
+    """Return the entry with the diagnosis of its cluster."""
     return replace(
         entry,
         sentence=diagnosis.sentence,
         diagnosis=diagnosis.name,
         when=diagnosis.when or entry.when,
-        steps=tuple(steps),
+        steps=timed(diagnosis.seen),
         cause=diagnosis.cause,
         fix=diagnosis.fix,
         docs=diagnosis.docs,
         hint=diagnosis.hint,
-        logs=() if run is None else tuple(node_logs.telling(run, moments, LOG_WIDTH)),
     )

@@ -13,6 +13,7 @@ from typing import Any
 
 from checker import severity
 from checker.claims import catalog, log_messages
+from checker.claims.outages import OUTAGE
 from checker.explain import renewals
 from checker.faults import unseen_syncs
 from checker.faults.fault_scope import PROBE_NS
@@ -35,7 +36,7 @@ from fencepost.report.phrases import asked_and_answered, describe_fault, headlin
 from fencepost.report.request_diagram import Diagram, diagram
 from fencepost.run_folder import RunFolder
 from fencepost.stored_results import AnyResults, finding_of, results_of
-from fencepost.vocabulary import MEANING_OF_LATE_RENEWAL, MEANING_WITHOUT_LEASE, MEANINGS
+from fencepost.vocabulary import MEANING_OF_LATE_RENEWAL, MEANING_OF_OUTAGE, MEANING_WITHOUT_LEASE, MEANINGS
 
 #: Limits that keep an explanation short. Calls and faults are never dropped to meet `STEPS_MAX`.
 STEPS_MAX = 8
@@ -272,6 +273,8 @@ def _explain_calls(
     start, end = _frame(scene, both)
     if claim == log_messages.CLAIM:
         end = round(data["read_s"] * 1e9)
+    if data.get("kind") == OUTAGE:
+        start = cluster.lead_up_ns(start)
     faults = _nearest(plot_data.faults(view.timeline), start, end, end if both is None else both[0])
     reigns = [reign for reign in leaders(view.timeline, last) if reign.time <= end and reign.end >= start]
     operations = [call for call in view.operations if call.index in cited]
@@ -384,9 +387,11 @@ def _servers(cluster: Cluster, indexes: Collection[int]) -> dict[int, str | None
     """Return the node that decided each of these calls, if the clients chose their own nodes; else nothing."""
     if cluster.pinned or len(cluster.nodes) < 2 or not (cluster.timeline.leaders or cluster.roams):
         return {}
-    servers = {call.index: cluster.server(call) for call in cluster.history.operations if call.index in indexes}
-    # While a deposed leader is cut off, the node that a client was given is the best guess, unless it is known to roam.
-    return {index: node for index, node in servers.items() if node is not None or cluster.roams}
+    calls = [call for call in cluster.history.operations if call.index in indexes]
+    if cluster.roams:
+        return {call.index: cluster.server(call) for call in calls}
+    # The client may have turned to the leader, or its own node may have answered by itself.
+    return {call.index: None for call in calls if cluster.server(call) not in (None, call.node)}
 
 
 def _add_renewals(scene: _ExplanationBuilder, finding: Finding, calls: Sequence[Call]) -> None:
@@ -432,6 +437,8 @@ def _renewal_step(scene: _ExplanationBuilder, call: Call, grant: Grant) -> None:
 def _meaning(claim: str, data: Mapping[str, Any]) -> Sequence[str]:
     if "late_renewal" in data:
         return MEANING_OF_LATE_RENEWAL
+    if data.get("kind") == OUTAGE:
+        return MEANING_OF_OUTAGE
     if data.get("stale_token"):  # the holders never met
         return MEANINGS["fencing"]
     return MEANING_WITHOUT_LEASE if data.get("endless") and claim == "mutual-exclusion" else MEANINGS.get(claim, ())

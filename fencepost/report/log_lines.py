@@ -24,6 +24,7 @@ _LOGFMT = re.compile(r"\w+=\S.*\b(msg|message)=|(msg|message)=")
 _LEADING_TIME = re.compile(r"^ *\[?\d{4}-\d\d-\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +")
 _NUMBER = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _WARNING = re.compile(r"^[WEF]  |\b(WARN(ING)?|ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
+_ERROR = re.compile(r"^[EF]  |\b(ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
 _OF_REPLICATION = re.compile(
     r"\belect|\bleader\b(?!=)|\bprimary\b|recover|unclean|step(ped|ping|s)? ?down"
     r"|(pro|de)mot|quorum",
@@ -57,6 +58,11 @@ def weight(text: str) -> int:
     statement = kind(text)
     topic = 4 if _OF_LOST_STATE.search(statement) else 2 * bool(_OF_REPLICATION.search(statement))
     return topic + bool(_WARNING.search(text))
+
+
+def gravity(text: str) -> int:
+    """Return 2 for an error, 1 for a warning, and otherwise 0."""
+    return bool(_WARNING.search(text)) + bool(_ERROR.search(text))
 
 
 def untimed(text: str) -> str:

@@ -27,7 +27,7 @@ class NodeLanes:
     """`names` is empty for a single server, and for nodes that had neither a fault nor a leader. Times are in ns."""
 
     def __init__(self, view: HistoryView, finding: Finding) -> None:
-        self._cluster = cluster = Cluster(
+        self.cluster = cluster = Cluster(
             History(view.events, view.operations, {}), view.options.promises, shown_s(finding)
         )
         eventful = cluster.size > 1 and (cluster.faults or cluster.timeline.leaders)
@@ -40,12 +40,12 @@ class NodeLanes:
 
     def events(self) -> Iterator[NodeEvent]:
         for fault, lanes in self._hit:
-            yield NodeEvent(self._onsets[fault.id], wording.happening(fault, self._cluster), lanes, fault=True)
+            yield NodeEvent(self._onsets[fault.id], wording.happening(fault, self.cluster), lanes, fault=True)
             if fault.healing_s is not None:
-                yield NodeEvent(_ns(fault.healing_s), wording.ending(fault, self._cluster), lanes, fault=False)
-        for _, leader in self._cluster.timeline.leader_changes():
+                yield NodeEvent(_ns(fault.healing_s), wording.ending(fault, self.cluster), lanes, fault=False)
+        for _, leader in self.cluster.timeline.leader_changes():
             lanes = (self.names.index(leader.node),)
-            yield NodeEvent(_ns(leader.time_s), wording.election(leader, self._cluster), lanes, fault=False)
+            yield NodeEvent(_ns(leader.time_s), wording.election(leader, self.cluster), lanes, fault=False)
 
     def faulty(self, time: int) -> tuple[int, ...]:
         active = (lanes for fault, lanes in self._hit if self._is_active(fault, time))
@@ -59,7 +59,7 @@ class NodeLanes:
     def server(self, index: int) -> tuple[int, ...]:
         """Return the lane of the node that decided the call at a history index, if the run shows it."""
         call = self._calls.get(index)
-        node = None if call is None or call.outcome == "info" else self._cluster.server(call)
+        node = None if call is None or call.outcome == "info" else self.cluster.server(call)
         return (self.names.index(node),) if node in self.names else ()
 
     def _was_down(self, node: str, since: int, until: int) -> bool:
@@ -70,7 +70,7 @@ class NodeLanes:
 
     def _lanes(self, fault: Fault) -> tuple[int, ...]:
         """Return the lanes of a fault's targets. Of a partition, those are the nodes that it leaves no majority."""
-        alone = [node for node in self.names if fault.cuts and self._cluster.lacks_majority(node, [fault])]
+        alone = [node for node in self.names if fault.cuts and self.cluster.lacks_majority(node, [fault])]
         return tuple(lane for lane, node in enumerate(self.names) if node in (alone or fault.targets))
 
     def _is_active(self, fault: Fault, time: int) -> bool:

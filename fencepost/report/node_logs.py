@@ -131,6 +131,26 @@ def telling(folder: RunFolder, moments: Sequence[int], width: int) -> list[str]:
     return [text for _, text in sorted(chosen.values())]
 
 
+def only_of(folder: RunFolder, node: str, moments: Sequence[int], width: int) -> list[str]:
+    """Return a few lines of a node around `moments`, of kinds that no other node logged. The gravest are chosen."""
+    own: list[Entry] = []
+    ranking, others = _Ranking(moments), _Ranking(moments)
+    for name, file in files(folder).items() if moments else ():
+        if file != folder.timed_log(name):
+            continue
+        with contextlib.suppress(OSError):
+            if name == node:
+                own = list(filter(ranking.is_notable, _entries(ranking.read(file))))
+            else:
+                others.read(file)
+    kinds: dict[str, Entry] = {}
+    for entry in sorted(own, key=lambda entry: (-log_lines.gravity(entry.text), ranking.cost(entry))):
+        if not others.has_seen(entry):
+            kinds.setdefault(log_lines.kind(entry.text), entry)
+    chosen = sorted(list(kinds.values())[:TELLING_MAX], key=lambda entry: entry.time or 0)
+    return [log_lines.shortened(f"{node}  {log_lines.untimed(entry.text)}", width) for entry in chosen]
+
+
 def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
     """Copy the nodes' logs, or of a long one the part around `moments`. Raises OSError."""
     for node, file in files(run).items():
@@ -208,6 +228,9 @@ class _Ranking:
             turns[message := log_limits.message_of(text)] += 1
             ranks[place] = turns[message], layouts[log_limits.layout_of(text)]
         return [lines[place] for place in sorted(sorted(ranks, key=ranks.__getitem__)[:PARSED_LINES_MAX])]
+
+    def has_seen(self, entry: Entry) -> bool:
+        return log_lines.kind(entry.text) in self._counts
 
     def is_notable(self, entry: Entry) -> bool:
         if entry.text.endswith(_TRACEBACK):  # the period ends before its exception

@@ -9,9 +9,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import groupby
 from typing import NamedTuple
 
 from checker.claims.catalog import EXCLUSION
+from checker.claims.outages import OUTAGE
 from checker.faults.traits import traits
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding
@@ -174,9 +176,14 @@ def diagram(
     indexes = {one.index for one in finding.operations}  # a finding about tokens may span keys, and then has none
     calls = [call for call in seen.calls if call.invoke.key == key or call.invoke.index in indexes]
     start, end = _period(finding, calls, None if culprit is None else seen.call(culprit))
+    if finding.data.get("kind") == OUTAGE:
+        start = nodes.cluster.lead_up_ns(start)
     grants = [one for one in view.grants if one.key == key and one.start <= end and one.believed >= start]
     holds = [hold for one in grants for hold in _holds(one, grants, finding, seen, view)]
-    rows = [*_call_rows(seen, _during(calls, start, end), grants, nodes), *_message_rows(seen, wire, key, culprit)]
+    calls = _during(calls, start, end)
+    # With its requests, a refusal may be what did the harm.
+    calls, notes = (calls, []) if wire else _without_repeated_refusals(calls, indexes)
+    rows = [*notes, *_call_rows(seen, calls, grants, nodes), *_message_rows(seen, wire, key, culprit)]
     rows += [*_fault_rows(seen, nodes, rows), *_hold_rows(holds)]
     if not (rows := _shortened(rows, start, end)):
         return None
@@ -186,6 +193,23 @@ def diagram(
 
 def _during(calls: Sequence[Call], start: int, end: float) -> list[Call]:
     return [call for call in calls if call.invoke.time <= end and start <= (call.completion or call.invoke).time]
+
+
+def _without_repeated_refusals(calls: Sequence[Call], cited: set[int]) -> tuple[list[Call], list[Row]]:
+    """Return the calls with only the first of each series of refusals, and rows that count the others."""
+
+    def is_refusal(call: Call) -> bool:
+        return call.invoke.f == "acquire" and _outcome(call) == "held" and call.invoke.index not in cited
+
+    kept: list[Call] = []
+    notes = []
+    for are_refusals, group in groupby(calls, is_refusal):
+        series = list(group)
+        if are_refusals and len(series) > 2:
+            notes.append(Row(series[-1].invoke.time, _NO_CLIENT, f"({len(series) - 1} more refusals)", general=True))
+            del series[1:]
+        kept += series
+    return kept, notes
 
 
 def _overlap_start(finding: Finding, grants: Sequence[Grant]) -> float:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from checker import Finding, History
+from checker import Finding, History, Promises
 from checker.history import Event
 from checker.severity import is_safety
 from checker.timeline import Timeline
@@ -16,6 +17,8 @@ from fencepost import vocabulary
 from fencepost.diagnosis import mistakes, observations, source_lines
 from fencepost.diagnosis.blame import Blame, start_of
 from fencepost.diagnosis.client_traces import Traces
+from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.clusters.wording import FAULTS_MAX
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.explanation import Explanation
@@ -24,7 +27,8 @@ from fencepost.report.explanation import Explanation
 class LibraryRun:
     """The evidence of a run of a client library, which may have many unrelated faults."""
 
-    def __init__(self, events: Sequence[Event], wire: Sequence[Record]) -> None:
+    def __init__(self, events: Sequence[Event], wire: Sequence[Record], promises: Promises | None = None) -> None:
+        self._promises = promises
         self._history = History.of(events)
         self._clients = Timeline.of(events).clients
         self._wire = wire
@@ -44,32 +48,33 @@ class LibraryRun:
         delayed = {record.of for record in during if record.time <= end}
         kept = delayed | {record.index for record in during if record.time <= end}
         wire = [record for record in self._wire if record.index in kept or record.of in kept]
-        return Blame(finding, self._history, wire, self._clients)
+        return Blame(finding, self._history, wire, self._clients, promises=self._promises)
 
     def blame_of_script(self, finding: Finding, *, on_files: bool) -> Blame | None:
         """Return the evidence of the whole run, as for a case of a test, unless `blame` already shows a mistake."""
         recent = self.blame(finding)
         if recent is None or not self._clients or mistakes.recognize(recent) is not None:
             return recent
-        return Blame(finding, self._history, self._wire, self._clients, on_files=on_files)
+        return Blame(finding, self._history, self._wire, self._clients, on_files=on_files, promises=self._promises)
 
 
-def _when(finding: Finding, told: Explanation, events: Sequence[Event]) -> str:
-    """Return the faults during a violation. An outage counts only from a fault's end, so it gets the last one."""
-    faults = [name_fault(fault.kind, fault.targets, fault.cuts) for fault in finding.faults if fault.took_effect]
-    if faults:
-        return "; ".join(dict.fromkeys(faults))
-    start = min(told.cited, default=finding.data.get("index", 0))
-    earlier = [fault for fault in Timeline.of(events).faults if fault.took_effect and fault.start < start]
-    if is_safety(finding.claim) or not earlier:
+def when(finding: Finding, cluster: Cluster) -> str:
+    """Return the last faults during a violation, or else the last one before it."""
+    earlier = [fault for fault in cluster.timeline.faults if fault.took_effect and fault.start_s <= cluster.shown_s]
+    cited = {fault.id for fault in finding.faults}
+    during = [fault for fault in earlier if fault.id in cited or cluster.shown_s <= (fault.end_s or math.inf)]
+    if during:
+        names = list(dict.fromkeys(name_fault(fault.kind, fault.targets, fault.cuts) for fault in during))
+        more = [f"and {len(names) - FAULTS_MAX} earlier"] if names[FAULTS_MAX:] else []
+        return "; ".join([*names[-FAULTS_MAX:], *more])
+    if is_safety(finding.claim) or not earlier:  # an outage counts only from a fault's end
         return "no fault was active"
-    last = max(earlier, key=lambda fault: fault.end or start)
+    last = max(earlier, key=lambda fault: fault.end or 0)
     return f"after the {name_fault(last.kind, last.targets, last.cuts)}"
 
 
-def entry_of(finding: Finding, told: Explanation, blame: Blame | None, events: Sequence[Event] = ()) -> BugEntry:
-    when = _when(finding, told, events)
-    entry = BugEntry(told.claim, vocabulary.plain(told.headline), when=when, diagram=told.requests)
+def entry_of(finding: Finding, told: Explanation, blame: Blame | None, cluster: Cluster) -> BugEntry:
+    entry = BugEntry(told.claim, vocabulary.plain(told.headline), when=when(finding, cluster), diagram=told.requests)
     if blame is None or (mistake := mistakes.recognize(blame)) is None:
         return replace(entry, hint=finding.data.get("advice", ""))
     if blame.request is not None and blame.call is not None and mistake.name not in mistakes.OF_DESIGN:

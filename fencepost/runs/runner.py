@@ -259,7 +259,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
         outcome = replace(
             outcome,
             results=results,
-            steps=tuple(step_table.lines(history.events)),
+            steps=tuple(step_table.lines(history.events, StoredRun(folder).drawing_options.promises)),
             extent=essentials.extent(history.events, results),
         )
         timed_log.limit(folder, history, results)

@@ -157,6 +157,8 @@ class Service:
             await self.wiretap.open(workload.clients, {**nodes, **self._others}, workload.latency_ms, decrypted)
         if self.clients.processes is not None:
             self.clients.processes.proxies = self.wiretap.listeners()
+            if self.clients.processes.traces:
+                self.clients.processes.addresses = {node: self.place.address(node) for node in self.place.nodes}
         if self._scenario.system == "files" and self.clients.processes is not None:
             recorders = self.wiretap.file_recorders(self._scenario)
             self.clients.processes.use_files(recorders, host_names=self._scenario.workload.host_names)

@@ -197,7 +197,7 @@ class RecordedPhases:
             if self._continuing and not self._story_failed:
                 await self._final()
             if self._continuing and self._replicas is not None:
-                await self._replicas.read_settled(self._serving)
+                await self._replicas.read_settled(self._serving, self._scenario.recovery_ns / 1e9)
             if self._continuing:
                 await self._exits.look()
             if self._continuing and (lost := await place_health.check(self._place)) is not None:

@@ -43,6 +43,8 @@ from typing import Any, Callable, Iterator, Mapping
 VARIABLE = "FENCEPOST_LINE_TRACE"
 #: Names the library under test: a distribution, or the path from which it was installed.
 LIBRARY_VARIABLE = "FENCEPOST_LINE_TRACE_LIBRARY"
+#: The name of each node by its "HOST:PORT", in JSON.
+NODES_VARIABLE = "FENCEPOST_LINE_TRACE_NODES"
 SUFFIX = ".lines"
 #: The detail of a file operation is a checksum of its path, if it has one.
 LINE, SEND, FILE, REMOVAL = "line", "send", "file", "removal"
@@ -50,6 +52,8 @@ LINE, SEND, FILE, REMOVAL = "line", "send", "file", "removal"
 REQUEST = "request"
 #: A task or a pool thread has ended or sleeps. The frames are those of its parent.
 IDLE = "idle"
+#: An attempt to connect to a node, whose name is the detail.
+CONNECT = "connect"
 BACKGROUND = ""
 INPUT_OUTPUT = (SEND, FILE, REMOVAL)
 #: An exception at the first line that it reaches, and at a later one; and a return of False, with its function.
@@ -188,6 +192,7 @@ class LineTrace:
         self._library = files_of(library)
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         self._entries = 0
+        self._nodes: dict[str, str] = json.loads(os.environ.pop(NODES_VARIABLE, "{}"))
         #: Called at each line. A thread has only one trace function, and this one replaces that of `line_coverage`.
         self.on_line: Callable[[CodeType, int], None] = lambda *_: None
         self._write = inspect.unwrap(os.write)  # `file_operations` need not look at it
@@ -229,6 +234,9 @@ class LineTrace:
         return named
 
     def _audit(self, event: str, arguments: tuple[object, ...]) -> None:
+        address = arguments[1] if event == "socket.connect" else None
+        if isinstance(address, tuple) and (node := self._nodes.get(":".join(map(str, address[:2])))):
+            self._note(inspect.currentframe(), CONNECT, node)
         if not _FILE_OPERATIONS.match(event):
             return
         if event in ("os.remove", "os.rmdir", "os.rename"):

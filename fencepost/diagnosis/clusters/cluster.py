@@ -7,13 +7,14 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable
 from functools import cached_property
 
-from checker import History, Promises
+from checker import Finding, History, Promises
 from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import PROBE_NS
 from checker.faults.traits import Effect, Topology, traits
 from checker.history import NEMESIS, OPEN, Event, Operation
 from checker.timeline import NANOSECONDS, Leader, Timeline
 from checker.verdict import Fault
+from fencepost.diagnosis.first_violations import shown_at
 from nemesis.kinds import MEMBERSHIP, TRANSFER
 
 #: The monitor polls, so a node may have led for this long before the history says so.
@@ -41,6 +42,12 @@ class Cluster:
         self.faults = [fault for fault in self.timeline.faults if traits(fault.kind).group != "clients"]
         self._injected = {fault.id: fault.injected_at for fault in self.timeline.logged}
 
+    @classmethod
+    def at(cls, finding: Finding, history: History, promises: Promises | None) -> Cluster:
+        """Return the cluster of a violation."""
+        events = history.events
+        return cls(history, promises, events[shown_at(finding, events)].time / NANOSECONDS if events else math.inf)
+
     @cached_property
     def nodes(self) -> frozenset[str]:
         """The nodes that the history names. A node without a client, a fault or a leadership is missing."""
@@ -62,6 +69,10 @@ class Cluster:
                     events = []
                 events.append(event)
         return events
+
+    @property
+    def round_start(self) -> int:
+        return self._round[0].index if self._round else 0
 
     @cached_property
     def story_faults(self) -> list[Fault]:
@@ -96,6 +107,10 @@ class Cluster:
         succeeded = (call for call in self.history.operations if (call.f, call.outcome) == ("acquire", "ok"))
         return not self.pinned and any(call.node in self.down(self.throughout(call)) for call in succeeded)
 
+    def contact(self, call: Operation) -> str | None:
+        """Return the node that a call's client was given; None if there is only one, or if clients choose their own."""
+        return None if self.size < 2 or self.roams else call.node
+
     def in_effect_from(self, fault: Fault) -> int:
         """Return the position from which a fault certainly had its effect."""
         return self._injected.get(fault.id) or OPEN
@@ -126,6 +141,12 @@ class Cluster:
     def between(self, start: int, end: int) -> list[Fault]:
         """Return the faults that were active at any time between two positions."""
         return [fault for fault in self.faults if fault.start <= end and start <= (fault.end or OPEN)]
+
+    def lead_up_ns(self, outage_ns: int) -> int:
+        """Return when the last faults before an outage began: the last one, and those that overlapped it."""
+        earlier = [fault for fault in self.faults if fault.start_s * NANOSECONDS < outage_ns]
+        together = self.between(earlier[-1].start, earlier[-1].start) if earlier else []
+        return min((round(fault.start_s * NANOSECONDS) for fault in together), default=outage_ns)
 
     @staticmethod
     def down(faults: Collection[Fault]) -> set[str]:
@@ -172,6 +193,8 @@ class Cluster:
 
     def server(self, call: Operation) -> str | None:
         """Return the node that decided a call, or None if the run does not show which one did."""
+        if not (self.pinned or self.timeline.leaders) and len(self.nodes) < self.size:
+            return None  # it may be a node that the history never names
         possible = self.possible_servers(call)
         return possible.pop() if len(possible) == 1 else None
 

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from checker.history import Operation
+from checker.history import OPEN, Operation
+from checker.lock.grant_intervals import calls_by_grant
+from checker.operations import UNCONFIRMED
 from checker.verdict import Fault
 from fencepost.diagnosis.clusters.incident import Incident, is_denial, is_grant
 
@@ -19,6 +21,19 @@ def is_lost_without(incident: Incident, suspects: Collection[Fault]) -> bool:
     cluster, kinds = incident.cluster, {fault.kind for fault in suspects}
     during = (cluster.between(grant.index, answer.end) for grant, answer in losses(incident))
     return any(kinds.isdisjoint(fault.kind for fault in faults) for faults in during)
+
+
+def outlived(incident: Incident, restarts: Sequence[Fault]) -> bool:
+    """Return whether any lock that was granted before these restarts was still held after them."""
+    start = min(fault.start for fault in restarts)
+    end = max(fault.healing or OPEN for fault in restarts)
+    for calls in incident.cluster.history.by_key.values():
+        for grant, uses in calls_by_grant(calls, ("release", "renew")).items():
+            answers = (call.completion for call in uses if call.outcome == "ok" and grant < start and end < call.index)
+            is_confirmed = any(answer and UNCONFIRMED not in (answer.value or {}) for answer in answers)
+            if is_confirmed and not any(is_grant(call) and start < call.end < uses[-1].end for call in calls):
+                return True
+    return False
 
 
 def losses(incident: Incident) -> Iterator[tuple[Operation, Operation]]:

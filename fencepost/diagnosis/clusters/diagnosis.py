@@ -9,8 +9,9 @@ class Diagnosis(msgspec.Struct, frozen=True):
     """What went wrong first in a cluster. A text that the run does not support is empty.
 
     `name` is that of the failure, such as "lost grant", and `summary` completes the sentence. `when` names the faults
-    between the last right answer and the first wrong one. `seen` has the steps, each with its time in ns. `docs` is the
-    manual's page on the `fix`. `origin` is the history index of the call whose effect was lost, if there is one.
+    between the last right answer and the first wrong one. `docs` is the manual's page on the `fix`. `origin` is the
+    history index of the call whose effect was lost, if there is one. No rule sets `seen`: a test stores the facts of
+    the violation there, each with its time in ns.
     """
 
     name: str
@@ -23,6 +24,10 @@ class Diagnosis(msgspec.Struct, frozen=True):
     origin: int | None = None
     #: What to declare if the service is meant to behave like this.
     hint: str = ""
+    #: The history indexes of the calls that it rests on.
+    calls: tuple[int, ...] = ()
+    #: The node that differs from the others, whose log matters most.
+    node: str | None = None
 
     @property
     def sentence(self) -> str:

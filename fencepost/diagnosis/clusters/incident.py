@@ -7,10 +7,10 @@ from functools import cached_property
 
 from checker import Finding
 from checker.claims import asserted, availability, fencing, leases, linearizable, mutual_exclusion, release_answers
-from checker.error_reasons import HELD
+from checker.error_reasons import HELD, Reason
 from checker.history import OPEN, Operation
 from checker.lock.grant_intervals import calls_by_grant
-from checker.operations import UNCONFIRMED
+from checker.operations import UNCONFIRMED, is_answered
 from checker.verdict import Fault
 from fencepost.diagnosis.clusters import clock_shifts
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts
@@ -18,7 +18,7 @@ from fencepost.diagnosis.clusters.cluster import Cluster, restarts
 #: The claims whose violation can mean that a grant vanished.
 _OF_GRANTS = (mutual_exclusion.CLAIM, release_answers.CLAIM, linearizable.CLAIM, leases.CLAIM, fencing.CLAIM)
 #: The claims whose violation can mean that a release vanished.
-_OF_RELEASES = (linearizable.CLAIM, availability.CLAIM)
+_OF_RELEASES = (linearizable.CLAIM, availability.CLAIM, asserted.CLAIM)
 
 
 def is_grant(call: Operation) -> bool:
@@ -32,6 +32,11 @@ def is_denial(call: Operation) -> bool:
 
 def is_refusal(call: Operation) -> bool:
     return (call.f, call.outcome, call.error) == ("acquire", "fail", HELD)
+
+
+def is_failure(call: Operation) -> bool:
+    """Return whether a call got an error or no answer, and the workload had not arranged that."""
+    return not is_answered(call) and call.reason not in (Reason.NOT_HELD, Reason.STALE_TOKEN, Reason.STAGED)
 
 
 class Incident:
@@ -111,6 +116,27 @@ class Incident:
         return self.write is not None and self.wrong is not None and self._outlasts(self.write, self.wrong)
 
     @cached_property
+    def lost_renewals(self) -> list[Operation]:
+        """The confirmed renewals that reached past the wrong answer, if the grant's own lease had ended by then."""
+        grant, wrong, promises = self.write, self.wrong, self.cluster.promises
+        if grant is None or wrong is None or not self.was_held or self.reuses_token or _covers(grant, wrong):
+            return []
+        if promises is not None and promises.lease != "ends":
+            return []
+        own = calls_by_grant(self.cluster.history.by_key[grant.key], ("renew",)).get(grant.index, ())
+        return [call for call in own if call.outcome == "ok" and call.end < wrong.end and _covers(call, wrong)]
+
+    @cached_property
+    def outlived_failover(self) -> bool:
+        """Whether the cluster still had the grant after its last election or restart before the wrong answer."""
+        assert self.write is not None
+        assert self.wrong is not None
+        cluster, period = self.cluster, (self.write.index, self.wrong.end)
+        changes = [leader.index for leader in cluster.elections(*period)]
+        changes += (fault.start for fault in cluster.between(*period) if restarts(fault))
+        return bool(changes) and max(changes) < self.last_right
+
+    @cached_property
     def may_have_expired(self) -> bool:
         """Whether shifted clocks can have ended the lost grant. An expiry does not take a token back."""
         if self.write is None or self.wrong is None or not self.was_held or self.reuses_token:
@@ -148,7 +174,7 @@ class Incident:
             return True  # the checker knows more about when a waiter's lease began
         own = calls_by_grant(calls, ("renew",)).get(grant.index, ())
         leased = max((grant, *(call for call in own if call.outcome == "ok" and call.end < answer.end)), key=_position)
-        return leased.lease_ns is not None and answer.last_time < leased.invoke.time + leased.lease_ns
+        return _covers(leased, answer)
 
     def _vanished_grant(self) -> tuple[Operation, Operation] | None:
         promises = self.cluster.promises
@@ -178,7 +204,8 @@ class Incident:
         return next(repeated, earlier), later
 
     def _vanished_release(self) -> tuple[Operation, Operation] | None:
-        refusal = next(filter(is_refusal, self.cited), None)
+        wrong = self.cited[-1:] if self.finding.claim == asserted.CLAIM else self.cited
+        refusal = next(filter(is_refusal, wrong), None)
         if self.finding.claim not in _OF_RELEASES or refusal is None:
             return None
         calls = [call for call in self.cluster.history.by_key[refusal.key] if call.index < refusal.end]
@@ -186,6 +213,11 @@ class Incident:
         if release is None or refusal.index < release.end:
             return None
         return release, next(call for call in calls if is_refusal(call) and call.index > release.end)
+
+
+def _covers(leased: Operation, answer: Operation) -> bool:
+    """Return whether the lease of a grant or renewal was certainly running at an answer."""
+    return leased.lease_ns is not None and answer.last_time < leased.invoke.time + leased.lease_ns
 
 
 def _may_have_freed(call: Operation, grant: Operation, answer: Operation) -> bool:

@@ -8,7 +8,7 @@ from checker.claims import availability
 from checker.history import Operation
 from checker.operations import refused
 from checker.timeline import NANOSECONDS
-from fencepost.diagnosis.clusters import story_steps, wording
+from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant, is_refusal
@@ -32,7 +32,6 @@ def inherited_lease_did_not_end(incident: Incident) -> Diagnosis | None:
         "lease did not end",
         f"{wording.client(grant, cluster)}'s lock could still not be taken {lasted} after its grant",
         f"{wording.when(faults, cluster)} during the lease; {cluster.named(elected[0].node)} took over",
-        story_steps.steps(grant, refusal, cluster),
         cause="leases ended under the leader that had granted them, but this one passed to a new leader" * shown,
         fix="make a new leader expire the leases that it inherits" * shown,
         docs="mistakes#an-inherited-lease" * shown,

@@ -10,7 +10,7 @@ from checker.faults.traits import traits
 from checker.history import OPEN, Operation
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
-from fencepost.diagnosis.clusters import controls, story_steps, wording
+from fencepost.diagnosis.clusters import controls, wording
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts, shifts_clock
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant
@@ -107,6 +107,8 @@ def forgotten_grant(incident: Incident) -> Diagnosis | None:
     if _may_have_diverged(incident) or controls.is_lost_without(incident, suspects):
         return found
     if cluster.all_restarted(incident.faults) and _has_lease(incident):
+        if controls.outlived(incident, suspects):  # so grants are stored, and their leases restored
+            return replace(found, when=f"{found.when}; other locks survived that")
         fix = "store a grant on disk before confirming it, and restore it with its lease at a restart"
         return replace(found, cause="the lock did not survive the restart of all nodes", fix=fix)
     if incident.reuses_token and successor:
@@ -124,14 +126,17 @@ def lost(incident: Incident, write: Operation) -> Diagnosis:
         f"{cluster.named(node)} confirmed {what}, and the cluster" if node else f"the cluster confirmed {what}, and"
     )
     assert incident.wrong is not None
-    seen = story_steps.steps(write, incident.wrong, cluster)
-    return Diagnosis(f"lost {_noun(write)}", f"{summary} forgot it", seen=seen, origin=write.index)
+    ending = "ended it early" if incident.outlived_failover or incident.lost_renewals else "forgot it"
+    calls = write.index, incident.wrong.index
+    return Diagnosis(f"lost {_noun(write)}", f"{summary} {ending}", origin=write.index, calls=calls)
 
 
 def _vanished(incident: Incident, write: Operation, wrong: Operation) -> bool:
     """Return whether the wrong answer shows that the write itself is gone, and not that its lock was ended."""
     if not is_grant(write) or incident.reuses_token:
         return True
+    if incident.lost_renewals:  # the grant's own lease had run out
+        return False
     counted_on = is_grant(wrong) and write.token is not None and (wrong.token or 0) > write.token
     return incident.was_held and _has_lease(incident) and not counted_on
 

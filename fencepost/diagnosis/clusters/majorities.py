@@ -5,7 +5,7 @@ from __future__ import annotations
 from checker.history import Operation
 from checker.operations import LOST
 from checker.severity import is_safety
-from fencepost.diagnosis.clusters import story_steps, wording
+from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant, is_refusal
 from fencepost.diagnosis.clusters.lost_writes import UNREPLICATED
@@ -17,13 +17,11 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
     if not is_safety(incident.finding.claim):
         return None
     cluster = incident.cluster
-    served = ((call, node) for call in incident.cited if (node := _lone_server(call, incident)) is not None)
+    served = ((call, node) for call in incident.cited if (node := lone_server(call, incident)) is not None)
     call, node = next(served, (None, None))
     if call is None or node is None:
         return None
     faults = cluster.throughout(call)
-    first, last = incident.cited[0], incident.cited[-1]
-    answers = [(other, wording.server(other, cluster)) for other in (first, last) if other is not call]
     writes = call.outcome == "ok" and call.f in _WRITES
     who = wording.client(call, cluster)
     did = f"granted the lock to {who}" if is_grant(call) else f"answered {who}'s {call.f}"
@@ -32,7 +30,6 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
         "served without a majority",
         f"{cluster.named(node)} {did} while it was cut off",
         wording.when(faults, cluster),
-        story_steps.with_answers([*answers, (call, node)], cluster, faults[0].start, last.end),
         cause=f"{cluster.named(node)} answered from its own state, although it could reach no majority",
         fix="confirm a change only after a majority has stored it" if writes else fix,
         docs=UNREPLICATED if writes else "",
@@ -40,7 +37,7 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
     )
 
 
-def _lone_server(call: Operation, incident: Incident) -> str | None:
+def lone_server(call: Operation, incident: Incident) -> str | None:
     """Return the node that gave a definite answer to a call without a majority, if one did."""
     cluster = incident.cluster
     if call.f == LOST or not (call.outcome == "ok" or is_refusal(call)):  # a client may answer a check by itself

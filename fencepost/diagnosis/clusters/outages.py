@@ -9,11 +9,10 @@ from checker.history import OPEN, Operation
 from checker.operations import is_answered
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
-from fencepost.diagnosis.clusters import story_steps, wording
+from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
-from fencepost.diagnosis.clusters.incident import Incident, is_grant
-from fencepost.diagnosis.observations.observation import ending
+from fencepost.diagnosis.clusters.incident import Incident, is_failure, is_grant
 
 _CLAIMS = (availability.CLAIM, progress.CLAIM, recovery.CLAIM)
 #: How a readiness probe that failed describes a node without a process.
@@ -40,13 +39,11 @@ def node_died_at_restart(incident: Incident) -> Diagnosis | None:
     own = [fault for fault in cluster.faults if node in fault.targets and restarts(fault) and fault.start_s < dead_s]
     if not own:
         return None
-    last = round(dead_s * NANOSECONDS), f"{cluster.named(node)} is found dead"
-    restart = own[-1].healing or own[-1].start
     return Diagnosis(
         "node did not rejoin",
         f"{node} did not stay up after its restart{how}",
         wording.when(own[-1:], cluster),
-        tuple(sorted([*story_steps.events(own[-1:], cluster, restart, restart + 1), last])),
+        node=node,
     )
 
 
@@ -70,7 +67,7 @@ def node_stayed_out(incident: Incident) -> Diagnosis | None:
         name,
         f"{what} for {waited} after its fault, while {wording.listed(serving)} granted locks",
         wording.when([fault], cluster),
-        (*story_steps.events([fault], cluster, fault.start, failed.index), _failure(failed, incident)),
+        node=node,
     )
 
 
@@ -87,6 +84,28 @@ def _serving_instead(cluster: Cluster, failed: Operation, since: int) -> set[str
     return {call.node for call in ended if is_grant(call) and call.node and is_answered(latest[call.node])}
 
 
+def one_kind_of_call_fails(incident: Incident) -> Diagnosis | None:
+    """Every call of one kind failed, while the same clients' nodes went on serving other kinds."""
+    cluster, last = incident.cluster, incident.cited[-1] if incident.cited else None
+    if incident.finding.claim not in _CLAIMS or last is None or not is_failure(last):
+        return None
+    first = min(call.index for call in incident.cited if call.f == last.f and is_failure(call))
+    period = [call for call in cluster.history.operations if first <= call.index and call.last_time <= last.last_time]
+    failed = [call for call in period if call.f == last.f]
+    worked = {call.f for call in period if call.outcome == "ok" and call.node == last.node}
+    if len(failed) < 2 or not worked or failed != list(filter(is_failure, period)):
+        return None
+    before = cluster.between(0, first)
+    when = wording.when(before[-wording.FAULTS_MAX :], cluster)
+    for leader in [leader for leader in cluster.elections(0, first) if leader.index < first][-1:]:
+        restarted = " after its restart" * (leader.node in cluster.restarted(before, leader.index))
+        when += "; " * bool(when) + f"{cluster.named(leader.node)} took over{restarted}"
+    lasted = wording.duration((last.last_time - failed[0].invoke.time) / NANOSECONDS)
+    others = wording.listed(f"{wording.noun(f)}s" for f in worked)
+    summary = f"all {len(failed)} {wording.noun(last.f)}s in {lasted} failed, while {others} succeeded"
+    return Diagnosis("partial outage", summary, when)
+
+
 def no_leader(incident: Incident) -> Diagnosis | None:
     """A fault took out the leader, and from then on no other was seen and no lock was granted."""
     cluster, failed = incident.cluster, _failed_call(incident)
@@ -99,12 +118,10 @@ def no_leader(incident: Incident) -> Diagnosis | None:
         return None
     faults = cluster.between(fault.start, end)
     waited = wording.duration(cluster.seconds(end) - fault.start_s)
-    last = [] if failed is None else [_failure(failed, incident)]
     return Diagnosis(
         "no leader",
         f"no node took over from {leader} within {waited}, so no lock was granted",
         wording.when(faults, cluster),
-        (*story_steps.events(faults, cluster, fault.start, end), *last),
     )
 
 
@@ -135,7 +152,3 @@ def _failed_call(incident: Incident) -> Operation | None:
     if not _is_of_nodes(incident) or not incident.cited or is_answered(incident.cited[-1]):
         return None
     return incident.cited[-1]
-
-
-def _failure(call: Operation, incident: Incident) -> wording.Step:
-    return call.last_time, f"{wording.client(call, incident.cluster)}'s {call.f} {ending(call)}"

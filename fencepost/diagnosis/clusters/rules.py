@@ -28,6 +28,7 @@ from fencepost.diagnosis.clusters import (
     lost_writes,
     majorities,
     outages,
+    renewals,
     replicas,
     tokens,
     wording,
@@ -36,21 +37,24 @@ from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.experiment import Experiment
 from fencepost.diagnosis.clusters.incident import Incident
-from fencepost.diagnosis.first_violations import shown_s
 
 #: The first match wins, so a rule comes before those that describe its consequences.
 RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
     outages.late,
     lost_writes.confirmed_by_minority,
+    replicas.stayed_behind,
+    replicas.answered_differently,
     lost_writes.confirmed_before_failure,
     majorities.served_by_minority,
     clocks.lease_ended_early,
+    renewals.lost_renewal,
     lost_writes.undone_by_returning_node,
     lost_writes.forgotten_grant,
     tokens.counter_went_back,
     replicas.diverged,
     leases.inherited_lease_did_not_end,
     outages.node_died_at_restart,
+    outages.one_kind_of_call_fails,
     outages.node_stayed_out,
     outages.no_leader,
 )
@@ -60,7 +64,7 @@ def diagnose(
     finding: Finding, history: History, promises: Promises | None = None, experiment: Experiment | None = None
 ) -> Diagnosis | None:
     """Return what led to a violation, or None if no rule fits. Without `promises`, clients keep their nodes."""
-    cluster = Cluster(history, promises, shown_s(finding))
+    cluster = Cluster.at(finding, history, promises)
     if finding.claim == log_messages.CLAIM:
         return logged_errors.describe(finding, cluster)
     if cluster.size < 2:

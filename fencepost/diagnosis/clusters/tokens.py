@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from checker.history import Operation
-from fencepost.diagnosis.clusters import story_steps, wording
+from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant
 
@@ -32,7 +32,7 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
         "token went back",
         f"{cluster.named(wording.wrong_server(agreed, wrong, cluster))} granted token {wrong.token} {again}",
         wording.when(faults, cluster),
-        story_steps.steps(agreed, wrong, cluster, highest),
+        calls=(agreed.index, highest.index, repeated.index, wrong.index),
         cause="the token counter did not survive the restart of all nodes" * began_again,
         fix="store the counter on disk before confirming a grant, and keep it in snapshots" * began_again,
         docs="mistakes#a-lost-token-counter" * began_again,

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from checker.faults.traits import Topology, traits
 from checker.history import Operation
+from checker.operations import LOST
 from checker.timeline import NANOSECONDS, Leader
 from checker.verdict import Fault, describe_cuts
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts, shifts_clock
-from fencepost.diagnosis.clusters.incident import is_denial, is_grant, is_refusal
+from nemesis.kinds import CLIENT_KILL, MEMBERSHIP
 
 #: An entry names this many faults. Its report has all.
 FAULTS_MAX = 3
@@ -16,13 +18,29 @@ FAULTS_MAX = 3
 #: Stands for a node that the run does not show.
 THE_CLUSTER = "the cluster"
 
-#: A time in ns, and what happened then.
-Step = tuple[int, str]
-
 #: By whether a verb is in the past tense, and whether its subject is plural.
 _TO_BE = {(False, False): "is", (False, True): "are", (True, False): "was", (True, True): "were"}
 _TO_LOSE = {(False, False): "loses", (False, True): "lose", (True, False): "lost", (True, True): "lost"}
-_PARTICIPLES = {"kill": "killed", "pause": "paused", "stop": "stopped", "upgrade": "upgraded"}
+_PARTICIPLES = {
+    "kill": "killed",
+    "pause": "paused",
+    "stop": "stopped",
+    "upgrade": "upgraded",
+    "disconnect": "disconnected",
+    "disk-lose-unsynced": "killed, losing unsynced data",
+}
+_ON_LINKS = {
+    "delay": "delayed",
+    "throttle": "throttled",
+    "stall": "stalled",
+    "reset": "reset",
+    "flapping": "flapping",
+    "large-packets": "dropping large packets",
+    "loss": "dropping packets",
+    "duplicate": "duplicating messages",
+    "reorder": "reordering messages",
+    "corrupt": "corrupting messages",
+}
 
 
 def duration(seconds: float) -> str:
@@ -37,6 +55,9 @@ def listed(nodes: Iterable[str]) -> str:
 def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
     """Return a clause such as "n1 is killed". In the `past` tense, it also says which node was the leader."""
     leader = cluster.leader_at(fault.start) if past else None
+    if fault.cuts and traits(fault.kind).topology is not Topology.CUT:
+        effect = _ON_LINKS.get(fault.kind, f"hit by the fault {fault.kind}")
+        return f"links of {listed(map(cluster.named, fault.targets or cluster.nodes))} {_TO_BE[past, True]} {effect}"
     if fault.cuts:
         return _cut(fault, cluster, leader, past=past)
     if not fault.targets:
@@ -47,9 +68,13 @@ def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
     if leader in fault.targets:
         marked = (cluster.named(node) + " (the leader)" * (node == leader) for node in fault.targets)
         who = listed(marked) if several else f"{who}, the leader,"
+    details = cluster.timeline.details.get(fault.id, {})
+    if details.get("shape") == "exit":
+        return f"{who} {verb} exiting normally"
+    if traits(fault.kind).topology is Topology.UNREACHABLE:
+        return f"{who} {verb} unreachable for clients"
     if participle := _PARTICIPLES.get(fault.kind.removeprefix("client-")):
         return f"{who} {verb} {participle}"
-    details = cluster.timeline.details.get(fault.id, {})
     if fault.kind == "power-cut":
         moment = f" before `{details['before']}`" if "before" in details else ""
         return f"{who} {_TO_LOSE[past, several]} power{moment}"
@@ -59,7 +84,8 @@ def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
         return f"{_clocks(fault, cluster)} {_jumps(fault, jump_ns, past=past)}"
     if shifts_clock(fault):
         return f"{_clocks(fault, cluster)} {verb} skewed"
-    return f"{who} {verb} hit by the fault {fault.kind}"
+    change = f" ({details['change']})" if "change" in details else ""
+    return f"{who} {verb} hit by the fault {fault.kind}{change}"
 
 
 def _jump_ns(fault: Fault, cluster: Cluster) -> float:
@@ -107,7 +133,8 @@ def _clause(fault: Fault, cluster: Cluster) -> str:
 
 
 def when(faults: Sequence[Fault], cluster: Cluster) -> str:
-    clauses = list(dict.fromkeys(_clause(fault, cluster) for fault in faults))
+    """Return those of the faults that began before the violation."""
+    clauses = list(dict.fromkeys(_clause(fault, cluster) for fault in faults if fault.start_s <= cluster.shown_s))
     more = [f"and {len(clauses) - FAULTS_MAX} more"] if clauses[FAULTS_MAX:] else []
     return "; ".join([*clauses[:FAULTS_MAX], *more])
 
@@ -128,22 +155,9 @@ def wrong_server(right: Operation, wrong: Operation, cluster: Cluster) -> str:
     return server(wrong, cluster)
 
 
-def answer(call: Operation, cluster: Cluster, by: str) -> str:
-    """Return how a call ends. `by` is the node that answered, or `THE_CLUSTER`."""
-    node, who = cluster.named(by), client(call, cluster)
-    contact = cluster.named(call.node) if cluster.pinned and call.node else None
-    if is_grant(call):
-        text = f"{node} grants the lock to {who}" + f" (token {call.token})" * (call.token is not None)
-        text += f", for {call.lease_ns / NANOSECONDS:g} s" if call.lease_ns else ""
-    elif is_denial(call):
-        text = f"{node} answers {who}'s {call.f}: not the holder"
-    elif is_refusal(call):
-        text = f"{node} refuses {who}: the lock is held"
-    elif call.outcome == "ok":
-        text = f"{node} {'confirms' if call.f in ('release', 'renew') else 'answers'} {who}'s {call.f}"
-    else:
-        return f"{who}'s {call.f} fails" + f" at {contact}" * bool(contact)
-    return text + f", through {contact}" * (contact not in (None, node))
+def noun(f: str) -> str:
+    """Return what a reader calls a kind of call."""
+    return {LOST: "`held` check", "renew": "renewal"}.get(f, f)
 
 
 def election(leader: Leader, cluster: Cluster) -> str:
@@ -157,7 +171,7 @@ def ending(fault: Fault, cluster: Cluster) -> str:
         alone = [cluster.named(node) for node in cluster.nodes if cluster.lacks_majority(node, [fault])]
         return f"the {fault.kind} of {listed(alone)} ends" if alone else f"the {fault.kind} ends"
     who, verb = listed(map(cluster.named, fault.targets)), _TO_BE[False, len(fault.targets) > 1]
-    if restarts(fault):
+    if fault.kind == CLIENT_KILL or (restarts(fault) and fault.kind != MEMBERSHIP):
         return f"{who} {verb} restarted"
     if jump_ns := _jump_at_end_ns(fault, cluster):
         return f"{_clocks(fault, cluster)} {_jumps(fault, jump_ns, past=False)}, to the right time"

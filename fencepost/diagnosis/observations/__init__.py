@@ -4,9 +4,9 @@ Wrong advice costs its reader more than none, so:
 
 1. A rule reads the history and the wire log. It never reads a case's name, title or step IDs: a case says what was
    tried, and often exposes another bug than the one that it was written for.
-2. `seen` states only recorded facts. A `hint` is added only if those facts are the mistake that it corrects.
+2. `seen` points out what is easy to miss among the `facts`. A `hint` needs the mistake that it corrects.
 3. The rule that gives the hint also chooses the line, so that the two cannot contradict each other.
-4. After a server's fault, the library is blamed only for what no server can cause.
+4. After a server's fault, the library is blamed only for what no server can cause, or what a story rules out.
 """
 
 from __future__ import annotations

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 import re
 
-from checker.claims import acquire_timeouts, availability, lost_lock, recovery, release_answers, unexpected_exceptions
+from checker.claims import (
+    acquire_timeouts,
+    asserted,
+    availability,
+    lost_lock,
+    recovery,
+    release_answers,
+    unexpected_exceptions,
+)
 from checker.error_reasons import Reason
 from checker.history import OPEN, Operation
 from checker.operations import LOST, refused, wait_end, was_leading
@@ -33,6 +41,8 @@ def observe(blame: Blame) -> Observation | None:
         return _overrun(blame, call)
     if claim in (acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM):
         return _ended_early(blame, call)
+    if claim == asserted.CLAIM and call.reason is Reason.RAISED:
+        return Observation(culprit=Culprit(call))
     if claim == availability.CLAIM and kind == "keeps-failing":
         return _keeps_failing(blame, call)
     if blame.server_faults:
@@ -169,8 +179,6 @@ def _wrong_answer(blame: Blame, call: Operation) -> Observation | None:
             'report that the lock was lost; if release is not meant to, list "answers" in `unpromised`',
             Culprit(call),
         )
-    if blame.short_lease is not None:
+    if blame.short_lease is not None or blame.lock_requests(call):
         return None
-    if requests := blame.lock_requests(call):
-        return Observation(f"{requests[-1].label} of {blame.named(call)} got {blame.answer(requests[-1])}")
     return Observation(f"{blame.named(call)} sent no request", culprit=Culprit(call)) if blame.wire else None

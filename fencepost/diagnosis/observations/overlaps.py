@@ -236,18 +236,6 @@ def _wait_ran_out(blame: Blame, _holder: Operation, rival: Operation) -> Observa
     )
 
 
-def _unexplained(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
-    if blame.finding.data.get("beside"):  # any of the holders may have lost its permit
-        return None
-    seen = f"{blame.named(rival)} succeeded {seconds(abs(end_of(rival) - end_of(holder)))} after {blame.named(holder)}"
-    if blame.held_until > end_of(holder):
-        seen += f"; the lock was still refused after {seconds(blame.held_until - end_of(holder))}"
-    if blame.wire:
-        sent = dict.fromkeys(request.label for request in blame.sent_by(holder, start_of(holder), end_of(rival)))
-        seen += f"; the holder had sent {', '.join(sent) or 'no request'}"
-    return Observation(seen)
-
-
 #: The first match wins, so the rules with more direct evidence come first.
 _RULES = (
     _recovery,
@@ -264,5 +252,4 @@ _RULES = (
     _woken_by_waiter,
     _intervention,
     _wait_ran_out,
-    _unexplained,
 )

@@ -21,10 +21,10 @@ def observe(blame: Blame) -> Observation | None:
     return next(filter(None, (rule(blame, blame.cited[-1]) for rule in _RULES)), None)
 
 
-def _raised(blame: Blame, asked: Operation) -> Observation | None:
+def _raised(_blame: Blame, asked: Operation) -> Observation | None:
     if asked.reason is not Reason.RAISED:
         return None
-    return Observation(f"{blame.named(asked)} {ending(asked)}", culprit=Culprit(asked))
+    return Observation(culprit=Culprit(asked))
 
 
 def _cancelled(blame: Blame, asked: Operation) -> Observation | None:
@@ -157,21 +157,17 @@ def _never_ended(blame: Blame, asked: Operation) -> Observation | None:
     release = blame.last_release
     if holder is None or holder.outcome == "fail" or (release is not None and release.outcome == "ok"):
         return None
-    waited = seconds(asked.last_time - (release or holder).last_time)
-    seen = f"client {blame.client(holder)} never released the lock; {waited} later {blame.named(asked)} {ending(asked)}"
     calls = [call for call in blame.history.by_key[asked.key] if holder.index < call.index <= asked.index]
     if (extended := _extended_by_refusal(blame, calls)) is not None:
         call, request = extended
         hint = "change the expiry only if this acquire got the lock"
-        return Observation(f"{seen}. Refused acquires sent {request.label}", hint, Culprit(call, request))
+        return Observation(f"refused acquires sent {request.label}", hint, Culprit(call, request))
     if blame.on_files:  # no server ends a grant: the next client has to take it over
-        return Observation(seen)
+        return Observation()
     renewals = [call for call in calls if (call.f, call.outcome) == ("renew", "ok")]
     if renewals and blame.request is None:
-        return Observation(
-            f"{seen}. It had renewed the lock", culprit=Culprit(renewals[-1], why="which set its expiry")
-        )
-    return Observation(seen, culprit=None if blame.request else Culprit(holder, why="whose grant did not end"))
+        return Observation(culprit=Culprit(renewals[-1], why="which set its expiry"))
+    return Observation(culprit=None if blame.request else Culprit(holder, why="whose grant did not end"))
 
 
 def _extended_by_refusal(blame: Blame, calls: list[Operation]) -> tuple[Operation, Record] | None:
@@ -183,20 +179,17 @@ def _extended_by_refusal(blame: Blame, calls: list[Operation]) -> tuple[Operatio
     return None
 
 
-def _after_release(blame: Blame, asked: Operation) -> Observation:
-    seen = f"{blame.named(asked)} {ending(asked)} after {seconds(asked.last_time - start_of(asked))}"
+def _after_release(blame: Blame, asked: Operation) -> Observation | None:
+    """Blame the only waiter that ended without a grant while the lock was last held."""
     holder = blame.last_holder
     release = blame.last_release
-    if holder is None or release is None:
-        return Observation(seen)
-    seen = f"{blame.named(release)} succeeded, but {seen}"
+    if holder is None or release is None or blame.request is not None:
+        return None
     calls = (call for call in blame.history.by_key[asked.key] if holder.index < call.index < release.index)
     unfinished = [call for call in calls if (call.f, call.outcome) == ("acquire", "info") and call is not asked]
     if len(unfinished) != 1 or end_of(unfinished[0]) > end_of(release):
-        return Observation(seen)
-    (waiter,) = unfinished
-    seen += f". Before that, {blame.named(waiter)} {ending(waiter)}"
-    return Observation(seen, culprit=None if blame.request else Culprit(waiter, why="which ended without a grant"))
+        return None
+    return Observation(culprit=Culprit(unfinished[0], why="which ended without a grant"))
 
 
 #: The first match wins, so the rules with more direct evidence come first.

@@ -29,6 +29,7 @@ from fencepost.locktest.judging import lock_coverage, surprises
 from fencepost.locktest.results.result import State
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import StoredRun
 
 #: A run lacked CPU if its clients were starved for more than this share of it.
 STARVED_SHARE = 0.1
@@ -50,6 +51,11 @@ class Attempt:
         history = self.history or History((), (), {})
         results = self.outcome.results or Results({}, {}, {}, 0)
         return Evidence(history, results, self.outcome.folder.wire)
+
+    @cached_property
+    def promises(self) -> Promises | None:
+        """The promises that its run recorded."""
+        return StoredRun(self.outcome.folder).drawing_options.promises
 
     @cached_property
     def lines(self) -> frozenset[lock_coverage.Line]:

@@ -15,7 +15,7 @@ from checker import Finding
 from checker.error_reasons import Reason
 from checker.run_warnings import message_kind
 from cluster.wire.fallback_decoder import UNLABELLED
-from fencepost.diagnosis import clusters, culprit, mistakes, observations, source_lines
+from fencepost.diagnosis import clusters, culprit, facts, mistakes, observations, source_lines
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.client_traces import Traces
 from fencepost.diagnosis.first_violations import in_order
@@ -28,7 +28,6 @@ from fencepost.locktest.judging import confirmation, failure_marks, root_causes,
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.results.result import BASICS, Failure
-from fencepost.runs.results.stored_run import StoredRun
 from workloads.script_thread_mapping import STEP
 
 
@@ -120,12 +119,12 @@ def _of_cluster(failure: Failure, attempt: Attempt, blame: Blame) -> clusters.Di
     """Return what went wrong in the cluster, unless the client's code is to blame."""
     if failure.source is not None or mistakes.blames_client(failure.mistake):
         return None
-    return cluster_diagnosis(attempt, blame.finding)
+    diagnosis = cluster_diagnosis(attempt, blame.finding)
+    return facts.stored_in(diagnosis, blame.finding, blame.history, attempt.promises)
 
 
 def cluster_diagnosis(attempt: Attempt, finding: Finding) -> clusters.Diagnosis | None:
-    promises = StoredRun(attempt.outcome.folder).drawing_options.promises
-    return clusters.diagnose(finding, attempt.evidence.history, promises)
+    return clusters.diagnose(finding, attempt.evidence.history, attempt.promises)
 
 
 def _violation_of(attempt: Attempt, claim: str) -> Finding | None:
@@ -197,6 +196,8 @@ def _title(cause: Cause, attempt: Attempt, blame: Blame) -> str:
             title += " (before this fault)"
         elif not root_causes.is_faultless(attempt) and blame.short_lease:
             title += " (the lease ended early, which no delay can cause)"
+    if cause.circumstance == root_causes.BEFORE_THE_FAULT and cause.origin != NO_FAULT:
+        title += " (before this fault)"
     if cause.fault and cause.origin not in title:
         title += f" ({cause.origin})"
     return title
@@ -208,7 +209,7 @@ def _mistake_elsewhere(cause: Cause, runs: Sequence[Run], blame: Blame) -> mista
         return None
     for run in (run for run in runs if not _is_sequel(cause, run, runs)):
         if (mistake := mistakes.recognize(root_causes.blame_of(run.attempt, run.causes[cause]))) is not None:
-            return replace(mistake, seen=f"in another run, {mistake.seen}")
+            return replace(mistake, seen=f"in another run, {mistake.seen}", sentence="")
     return None
 
 

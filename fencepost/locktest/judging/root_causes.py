@@ -115,7 +115,12 @@ def blame_of(attempt: Attempt, finding: Finding) -> Blame:
     evidence = attempt.evidence
     scenario = attempt.case.scenario
     return Blame(
-        finding, evidence.history, evidence.wire, scenario.workload.clients, on_files=scenario.system == "files"
+        finding,
+        evidence.history,
+        evidence.wire,
+        scenario.workload.clients,
+        on_files=scenario.system == "files",
+        promises=attempt.promises,
     )
 
 

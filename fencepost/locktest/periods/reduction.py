@@ -53,9 +53,5 @@ class Reduction:
         return self.kinds
 
     def usual_s(self, effort: Effort) -> float:
-        """Return the mean seconds for which a cluster with these kinds of fault, or fewer, ran for each sighting."""
-        spent_s = sum(seconds for kinds, seconds in effort.seconds.items() if kinds <= self.kinds)
-        return spent_s / self.sightings[self.kinds]
-
-    def faults(self, effort: Effort) -> int:
-        return sum(count for kinds, count in effort.faults.items() if kinds <= self.kinds)
+        """Return the mean seconds of search for each sighting. Periods with more kinds could have shown it too."""
+        return sum(effort.seconds.values()) / self.sightings.total()

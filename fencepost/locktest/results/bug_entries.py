@@ -7,12 +7,15 @@ from dataclasses import replace
 from pathlib import Path
 
 import checker
+from checker.claims import unexpected_exceptions
 from checker.history import HistoryError
 from fencepost.atomic_files import document
 from fencepost.command_hints import command
+from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.locktest.results.result import BASICS, Failure, LockTestResult
-from fencepost.report import bug_entry, explanation, request_diagram
+from fencepost.report import bug_entry, entry_facts, explanation, request_diagram
 from fencepost.report.bug_entry import BugEntry, replay_command
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
@@ -21,7 +24,7 @@ from fencepost.vocabulary import plain
 
 
 def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) -> BugEntry:
-    """Return a failure's entry as it is stored. Its diagram and its logs need the directory of its `test`."""
+    """Return a failure's entry as it is stored. Its facts, diagram and logs need the directory of its `test`."""
     run = None if test is None or failure.folder is None else RunFolder(test / failure.folder)
     entry = BugEntry(
         failure.violated,
@@ -29,22 +32,36 @@ def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) 
         failure.id or "",
         where=_where(failure),
         when="" if failure.claim == BASICS else when(failure),
-        more=(*failure.rows, *(("Also", f"{other.kind} ({other.id}): {when(other)}") for other in failure.also)),
+        more=(*failure.rows, *(("Also", _also(failure, other)) for other in failure.also)),
     )
-    if run is not None and drawn:
-        entry = replace(entry, diagram=diagram(run, failure.violated, failure.cited))
     if failure.folder is None:
         entry = entry.shown_with(*bug_entry.labelled("Calls", [call.describe() for call in failure.calls]))
     if failure.diagnosis is not None:
-        return bug_entry.diagnosed(failure.diagnosis, entry, run)
-    if failure.mistake is not None:
-        return failure.mistake.explaining(entry)
-    return replace(entry, seen=plain(failure.seen), hint=failure.hint, shown_as=failure.shown_as)
+        entry = bug_entry.diagnosed(failure.diagnosis, entry)
+    elif failure.mistake is not None:
+        entry = failure.mistake.explaining(entry)
+    else:
+        entry = replace(entry, seen=plain(failure.seen), hint=failure.hint, shown_as=failure.shown_as)
+    if run is not None:
+        with contextlib.suppress(OSError, HistoryError):  # the entry is of use without its run
+            return _with_run(entry, failure, run, drawn=drawn)
+    return entry
 
 
 def when(failure: Failure) -> str:
     """Return the faults that led to a failure, or else what its case tried."""
     return (failure.diagnosis and failure.diagnosis.when) or plain(failure.title)
+
+
+def _also(bug: Failure, other: Failure) -> str:
+    if _ends_sessions(bug):  # the case's fault only took time
+        return f"{other.kind} ({other.id}), in another case"
+    return f"{other.kind} ({other.id}): {when(other)}"
+
+
+def _ends_sessions(bug: Failure) -> bool:
+    """Return whether a bug ends every session after a while, whatever a case does meanwhile."""
+    return bug.mistake is not None and bug.mistake.name == mistakes.NO_HEARTBEAT
 
 
 def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> BugEntry:
@@ -69,13 +86,18 @@ def listed(result: LockTestResult, *, drawn: bool = False) -> list[tuple[BugEntr
     for failure in result.failures:
         symptoms = [other for other in separate if _is_aftermath(failure, other)]
         separate = [other for other in separate if other not in symptoms]
-        rows = (("Also", f"{other.kind} ({other.id}), seen once in the same run") for other in symptoms)
+        rows = (
+            ("Also", f"{other.kind} ({other.id}), seen once" + " in the same run" * (other.folder == failure.folder))
+            for other in symptoms
+        )
         entries.append((shown(failure, result, drawn=drawn).shown_with(*rows), failure))
     return entries + [(shown(failure, result, drawn=drawn), failure) for failure in separate]
 
 
 def _is_aftermath(bug: Failure, symptom: Failure) -> bool:
-    """Return whether a symptom showed only in the run in which a cluster lost a write. Its nodes then disagree."""
+    """Return whether a symptom followed an ended session, or showed only in the run in which a cluster lost a write."""
+    if _ends_sessions(bug) and not bug.tolerated:
+        return symptom.violated == unexpected_exceptions.CLAIM
     lost_a_write = bug.safety and bug.diagnosis is not None and not bug.tolerated
     return lost_a_write and not symptom.safety and bug.folder == symptom.folder and len(symptom.cases) == 1
 
@@ -88,22 +110,32 @@ def store(result: LockTestResult, test: Path) -> None:
         bug_entry.write(test / case, (entry for failure, entry in entries if failure.folder == case))
 
 
-def diagram(run: RunFolder, claim: str, cited: tuple[int, ...] = ()) -> request_diagram.Diagram | None:
-    """Return the sequence diagram of a violation of `claim`, with the request at fault marked.
+def violation_of(failure: Failure, run: RunFolder) -> checker.Finding | None:
+    """Return a failure's violation in its run: the one with its calls and message, or else the first of its claim."""
 
-    It is the violation that has the `cited` calls, or else the case's first.
-    """
-    with contextlib.suppress(OSError, HistoryError):  # the entry is of use without its run
-        violations = [finding for _, finding in explanation.in_reading_order(document(run.results), claim)]
-        own = [finding for finding in violations if tuple(call.index for call in finding.operations) == cited]
-        for finding in own or violations:
-            stored = StoredRun(run)
-            history = checker.read(run.history)
-            view = HistoryView.of(history.events, stored.drawing_options)
-            clients = view.timeline.clients
-            culprit = Blame(finding, history, stored.wire, clients).request if clients else None
-            return request_diagram.diagram(finding, view, stored.wire, culprit)
-    return None
+    def difference(finding: checker.Finding) -> tuple[bool, bool]:
+        calls = tuple(call.index for call in finding.operations)
+        return calls != failure.cited, not finding.message.startswith(failure.message)
+
+    violations = (finding for _, finding in explanation.in_reading_order(document(run.results), failure.violated))
+    return min(violations, key=difference, default=None)
+
+
+def _with_run(entry: BugEntry, failure: Failure, run: RunFolder, *, drawn: bool) -> BugEntry:
+    if (finding := violation_of(failure, run)) is None:
+        return entry
+    stored, history = StoredRun(run), checker.read(run.history)
+    cluster = Cluster.at(finding, history, stored.drawing_options.promises)
+    clients = cluster.timeline.clients
+    blame = Blame(finding, history, stored.wire, clients) if clients else None
+    if drawn:
+        view = HistoryView.of(history.events, stored.drawing_options)
+        culprit = None if blame is None else blame.request
+        entry = replace(entry, diagram=request_diagram.diagram(finding, view, stored.wire, culprit))
+    suspects = entry_facts.suspects_of(blame)
+    return entry_facts.added(
+        entry, finding, cluster, run, wire=stored.wire, diagnosis=failure.diagnosis, suspects=suspects
+    )
 
 
 def _where(failure: Failure) -> tuple[str, ...]:

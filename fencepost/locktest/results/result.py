@@ -198,6 +198,8 @@ class Failure(msgspec.Struct, frozen=True):
     def sentence(self) -> str:
         if self.diagnosis is not None:
             return self.diagnosis.sentence
+        if self.mistake is not None and self.mistake.sentence:
+            return self.mistake.sentence
         subject = f"{self.title}: " if self.claim == BASICS else ""
         return vocabulary.capitalized(vocabulary.plain(f"{self.kind}: {subject}{self.message}"))
 

@@ -78,7 +78,7 @@ def run_info(outcome: Outcome) -> report.RunInfo:
     if outcome.interrupted is not None:
         notices.append(f"{outcome.interrupted} ended this run early: this report covers what was recorded until then.")
     if outcome.enough is not None:
-        notices.append(f"The workload was stopped at the first violation: {outcome.enough}.")
+        notices.append(f"The workload was stopped once a check had noticed an earlier violation: {outcome.enough}.")
     if outcome.results is not None:
         notices += [f"Coverage is too low: {cause}" for cause in outcome.results.below_floor]
     return report.RunInfo(

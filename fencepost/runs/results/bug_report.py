@@ -9,22 +9,26 @@ from typing import Any
 
 import checker
 from checker import Finding, History
+from checker.claims import asserted, replica_digests
 from checker.history import Event
 from checker.severity import is_safety, worst_first
 from fencepost import vocabulary
 from fencepost.atomic_files import write_text
 from fencepost.diagnosis import clusters, first_violations, mistakes
 from fencepost.diagnosis.client_traces import Traces
-from fencepost.report import bug_entry, explanation, node_logs, request_diagram, run_entries
+from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.report import bug_entry, entry_facts, explanation, node_logs, request_diagram, run_entries
 from fencepost.report.bug_entry import BugEntry, escaped
 from fencepost.report.explanation import Step
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
+from fencepost.terminal_escaping import escape_controls
 
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
+MESSAGE_LINES_MAX = 12
 _TO_REPRODUCE = "\n## To reproduce\n"
 
 
@@ -51,14 +55,43 @@ def write(
 
     told = explained(violations[0])
     if not entries:
-        entries = [entry_of(folder, violations[0], told, events, root, experiment)]
-        for finding in first_violations.select(violations)[1:]:
-            entry = entry_of(folder, finding, explained(finding), events, root, experiment)
-            is_worse = worst_first(entry.claim) < worst_first(entries[0].claim)
-            if (entry.is_diagnosed or is_worse) and not any(_repeats(entry, earlier) for earlier in entries):
+        for finding in first_violations.select(violations):
+            own = told if finding is violations[0] else explained(finding)
+            entry = entry_of(folder, finding, own, events, root, experiment)
+            if not entries:
+                entries.append(_with_failed_step(entry, finding, violations))
+            elif first_violations.is_one_failure(violations[0], finding):
+                entries[0] = _merged(entries[0], entry)
+            elif _is_news(entry, entries):
                 entries.append(entry)
         bug_entry.write(folder.path, entries)
-    write_text(folder.issue, "\n".join(_lines(folder, entries[0], explanation.with_logs(told, folder))) + "\n")
+    lines = _lines(folder, entries[0], explanation.with_logs(told, folder), results)
+    write_text(folder.issue, "\n".join(lines) + "\n")
+
+
+def _with_failed_step(entry: BugEntry, finding: Finding, violations: Sequence[Finding]) -> BugEntry:
+    """Return the entry with the `expect` that failed because of its violation, if one did."""
+    for step in violations:
+        if step.claim == asserted.CLAIM and first_violations.is_one_failure(finding, step):
+            return _merged(entry, BugEntry(step.claim, step.message.partition("\n")[0]))
+    if finding.claim == asserted.CLAIM and entry.diagnosis:  # its sentence is that of the diagnosis
+        return entry.shown_with(("Step", finding.message.partition("\n")[0]))
+    return entry
+
+
+def _merged(first: BugEntry, later: BugEntry) -> BugEntry:
+    """Return one entry for a failed `expect` and the violation behind it: the one that explains more."""
+    if later.claim in first.covers:
+        return first
+    main, other = (later, first) if later.is_diagnosed and not first.is_diagnosed else (first, later)
+    row = ("Step", other.sentence) if other.claim == asserted.CLAIM else ("Also", f"{other.kind} (`{other.claim}`)")
+    return replace(main, covers=(*main.covers, other.claim)).shown_with(row)
+
+
+def _is_news(entry: BugEntry, entries: Sequence[BugEntry]) -> bool:
+    is_worse = worst_first(entry.claim) < worst_first(entries[0].claim)
+    is_worth_it = entry.is_diagnosed or is_worse or entries[0].claim == asserted.CLAIM
+    return is_worth_it and not any(_repeats(entry, earlier) for earlier in entries)
 
 
 def rewrite(folder: RunFolder, experiment: clusters.Experiment) -> list[BugEntry]:
@@ -90,26 +123,30 @@ def entry_of(
     default `experiment` is the one that the run's scenario records.
     """
     stored = StoredRun(folder)
+    options = stored.diagnosis_options
     if root is None:
-        blame = run_entries.LibraryRun(events, stored.wire).blame(finding) if stored.wire else None
+        blame = run_entries.LibraryRun(events, stored.wire, options.promises).blame(finding) if stored.wire else None
     else:
         on_files = folder.section("system").get("name") == "files"
-        blame = run_entries.LibraryRun(events, stored.wire).blame_of_script(finding, on_files=on_files)
-    entry = run_entries.entry_of(finding, told, blame, events)
+        blame = run_entries.LibraryRun(events, stored.wire, options.promises).blame_of_script(
+            finding, on_files=on_files
+        )
+    cluster = Cluster.at(finding, History.of(events), options.promises)
+    entry = run_entries.entry_of(finding, told, blame, cluster)
+    suspects = list(told.cited)
     if blame is not None and root is not None:
         entry = run_entries.of_script(entry, blame, Traces(folder), root)
-        if entry.where and not entry.cause:
-            return entry
-    if blame is not None and mistakes.blames_client(mistakes.recognize(blame)):
-        return entry
-    options = stored.diagnosis_options
-    diagnosis = clusters.diagnose(
-        finding, History.of(events), options.promises, experiment or _recorded_experiment(stored, finding)
-    )
-    if diagnosis is None:
-        return entry
-    drawn = entry.diagram or request_diagram.diagram(finding, HistoryView.of(events, options), ())
-    return bug_entry.diagnosed(diagnosis, replace(entry, diagram=drawn, seen="", hint="", shown_as=None), folder)
+    if root is not None or entry.cause:
+        suspects += entry_facts.suspects_of(blame)
+    has_only_a_line = bool(entry.where) and not entry.cause
+    diagnosis = None
+    if blame is None or not (has_only_a_line or mistakes.blames_client(mistakes.recognize(blame))):
+        experiment = experiment or _recorded_experiment(stored, finding)
+        diagnosis = clusters.diagnose(finding, cluster.history, options.promises, experiment)
+    if diagnosis is not None:
+        drawn = entry.diagram or request_diagram.diagram(finding, HistoryView.of(events, options), ())
+        entry = bug_entry.diagnosed(diagnosis, replace(entry, diagram=drawn, seen="", shown_as=None))
+    return entry_facts.added(entry, finding, cluster, folder, wire=stored.wire, diagnosis=diagnosis, suspects=suspects)
 
 
 def _recorded_experiment(stored: StoredRun, finding: Finding) -> clusters.Experiment | None:
@@ -135,24 +172,49 @@ def logs(lines: Sequence[str]) -> str:
     return "".join(["## What the nodes logged\n\n", *(f"    {line}\n" for line in lines), "\n"]) if lines else ""
 
 
-def _lines(folder: RunFolder, entry: BugEntry, explanation: explanation.Explanation) -> Iterator[str]:
+def _lines(
+    folder: RunFolder, entry: BugEntry, told: explanation.Explanation, results: Mapping[str, Any]
+) -> Iterator[str]:
     subject, recorded = folder.subject(), folder.recorded()
     yield f"# {escaped(f'{subject.release}: {entry.title}' if subject else entry.title)}\n"
     yield f"Failed check: {vocabulary.check(entry.claim)} (`{entry.claim}`).\n"
     yield entry.markdown()
-    if explanation.steps:
-        yield f"## What happened\n\n{steps(explanation.steps)}\n"
-    yield logs(node_logs.as_text(explanation.logs)) + "## Versions\n"
+    if told.steps and not entry.steps:
+        yield f"## What happened\n\n{steps(told.steps)}\n"
+    yield from _failed_checks(results)
+    yield logs(node_logs.as_text(told.logs)) + "## Versions\n"
     facts = {
         "Tested": subject and subject.label,
         "Commit": subject and subject.commit,
         "SHA-256": subject and subject.sha256,
         "Server": folder.section("system").get("version"),
+        "Client": _client_version(folder),
         "Clients' Python": folder.section("library").get("python"),
         "Fencepost": f"{recorded.get('fencepost')} on {recorded.get('platform')}",
     }
     yield from (f"- {name}: {escaped(str(value))}" for name, value in facts.items() if value)
     yield from _how_to_reproduce(folder)
+
+
+def _failed_checks(results: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a section with each check's first violation. The nodes' own evidence is not in `Seen`, so it is whole."""
+    first: dict[str, Finding] = {}
+    for finding in first_violations.in_order(finding for _, finding in explanation.in_reading_order(results)):
+        first.setdefault(finding.claim, finding)
+    yield "## The first violation of each check\n"
+    for claim, finding in first.items():
+        lines = f"{claim}: {finding.message}".splitlines()
+        is_whole = claim == replica_digests.CLAIM or not finding.operations
+        yield from (f"    {escape_controls(line)}" for line in lines[: MESSAGE_LINES_MAX if is_whole else 1])
+    yield ""
+
+
+def _client_version(folder: RunFolder) -> str:
+    """Return a run's adapter with the versions of its packages; nothing for a system's own client."""
+    library = folder.section("library")
+    packages = library.get("packages")
+    versions = [f"{name} {version}" for name, version in packages.items()] if isinstance(packages, dict) else []
+    return ", ".join(filter(None, [library.get("adapter") or library.get("name"), *versions]))
 
 
 def update_scenario(folder: RunFolder) -> None:

@@ -11,17 +11,22 @@ and then gives the cause too.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 import checker
 from cluster.libraries.adapter_metadata import Adapter
-from fencepost.report import bug_entry
+from fencepost.diagnosis import source_lines
+from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis.mistakes import NO_HEARTBEAT, Mistake
+from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry
+from fencepost.report.run_entries import LibraryRun
 from fencepost.run_folder import RunFolder
 from fencepost.runs import recording_proxies
 from fencepost.runs.results import analysis, bug_report
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters
 
 NOTICE = "running the steps once more to find the source line; Ctrl-C skips that"
@@ -47,7 +52,24 @@ def is_useful(outcome: Outcome) -> bool:
     if all(entry.diagnosis for entry in bug_entry.read(outcome.folder.path)):
         return False
     adapter = scripted_adapter(scenario)
-    return adapter is not None and adapter.program is None and not is_traced_at_once(scenario)
+    if adapter is None or adapter.program is not None or is_traced_at_once(scenario):
+        return False
+    return any(_may_get_line(blame, scenario) for blame in _blames(outcome))
+
+
+def _blames(outcome: Outcome) -> Iterator[Blame]:
+    """Yield the evidence of each violation that has an entry without a diagnosis."""
+    folder = outcome.folder
+    run = LibraryRun(checker.read(folder.history).events, StoredRun(folder).wire)
+    for entry in bug_entry.read(folder.path):
+        for _, finding in explanation.in_reading_order(outcome.to_dict(), entry.claim)[:1]:
+            if not entry.diagnosis and (blame := run.blame_of_script(finding, on_files=False)) is not None:
+                yield blame
+
+
+def _may_get_line(blame: Blame, scenario: Scenario) -> bool:
+    gains_requests = not blame.wire and with_requests(scenario).workload.wire
+    return bool(gains_requests) or source_lines.may_find(blame)
 
 
 def with_requests(scenario: Scenario) -> Scenario:
@@ -74,9 +96,14 @@ def with_line(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool = T
     Unless the first run has `recorded` its requests, the lack of a cause says nothing.
     """
     for other in traced:
+        says_more = other.where or (other.cause and not entry.cause)
         same_cause = other.cause == entry.cause or not (recorded or entry.cause)
-        if other.where and same_cause and (other.claim, _clients(other)) == (entry.claim, _clients(entry)):
-            return replace(entry, **{field: getattr(other, field) for field in _EXPLANATION})
+        if says_more and same_cause and (other.claim, _clients(other)) == (entry.claim, _clients(entry)):
+            explained = replace(entry, logs=(), **{field: getattr(other, field) for field in _EXPLANATION})
+            if other.docs == Mistake(NO_HEARTBEAT, "").page:
+                explained = replace(explained, sentence=other.sentence)
+            is_of_rerun = other.seen not in ("", entry.seen)  # the stored history does not show it
+            return replace(explained, seen=f"in a traced rerun, {other.seen}") if is_of_rerun else explained
     return entry
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from checker import story
+from checker import Promises, story
 from checker.claims import waits
 from checker.history import Event
 from fencepost.scenario import story_order
@@ -16,7 +16,7 @@ ROWS_MAX = 40
 ERROR_CHARACTERS_MAX = 40
 
 
-def lines(events: Sequence[Event]) -> list[str]:
+def lines(events: Sequence[Event], promises: Promises | None = None) -> list[str]:
     """Return the table of the last round that happened, or else of the last one; nothing without a script."""
     rounds = story.rounds(events)
     if not rounds:
@@ -24,7 +24,8 @@ def lines(events: Sequence[Event]) -> list[str]:
     round = next((round for round in reversed(rounds) if round.happened is not False), rounds[-1])
     if any(map(waits.is_unmet_need, rounds[-1].events)):  # an outage has ended the story
         round = rounds[-1]
-    rows = list(_rows(round, {event.index: event for event in events}))
+    roams = promises is not None and promises.connects_to == "any"
+    rows = list(_rows(round, {event.index: event for event in events}, roams=roams))
     heading = [f"round {round.number} of {len(rounds)}:"] if len(rounds) > 1 else []
     if len(rows) > ROWS_MAX:
         heading.append(f"after {len(rows) - ROWS_MAX} earlier steps and faults:")
@@ -37,14 +38,17 @@ def lines(events: Sequence[Event]) -> list[str]:
     ]
 
 
-def _rows(round: story.Round, by_index: Mapping[int, Event]) -> Iterator[tuple[int, str, str, str]]:
+def _rows(round: story.Round, by_index: Mapping[int, Event], *, roams: bool) -> Iterator[tuple[int, str, str, str]]:
     values = [(event, event.value or {}) for event in round.events]
     labels = {value["node"]: f"{value['role']} ({value['node']})" for event, value in values if event.f == story.ROLE}
     for event, value in values:
         if event.f == story.STEP:
             node = labels.get(value["node"], value["node"])
+            call = by_index.get(value.get("call", -1))
+            if roams and call is not None and call.node == value["node"]:
+                node = None  # the client was only given this node, and chose its server itself
             what = story_order.action(value["do"], value.get("client"), value.get("key", ""), node)
-            yield event.time, value["name"], what, _result(value, by_index.get(value.get("call", -1)))
+            yield event.time, value["name"], what, _result(value, call)
         elif (name := round.names.get(value.get("fault", ""))) and (what := _fault(event.f, value, labels)):
             yield event.time, name, what, ""
 

@@ -35,6 +35,8 @@ def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
     if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
         python = subject.code_sha256 and outcome.folder.section("library").get("python")
         parts.insert(0, row("tested", f"{subject.label} on Python {python}" if python else subject.label))
+        if (server := outcome.folder.section("system").get("version")) and server != subject.label:
+            parts.insert(1, row("server", str(server)))
     if outcome.steps:
         parts += [*(Text(indented(line)) for line in outcome.steps), Text()]
     results = outcome.results
@@ -90,8 +92,8 @@ def _shows_planted_bug(outcome: Outcome) -> bool:
 
 
 def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[str]:
-    """Yield the diagnosed bugs and what else failed. Only with `verbose` do the checks that passed get a table."""
-    entries = [entry for entry in bug_entry.read(outcome.folder.path) if entry.is_diagnosed]
+    """Yield the bugs and what else failed. Only with `verbose` do the checks that passed get a table."""
+    entries = [entry for entry in bug_entry.read(outcome.folder.path) if entry.is_diagnosed or entry.steps]
     if _has_headline(outcome, results, verbose=verbose):
         yield from (verdicts.summary_line(results), "")
     for entry in entries:
@@ -101,7 +103,8 @@ def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[s
         return
     results = essentials.of(results)
     if entries:
-        explained = results.violated if _shows_planted_bug(outcome) else {entry.claim for entry in entries}
+        covered = {claim for entry in entries for claim in (entry.claim, *entry.covers)}
+        explained = results.violated if _shows_planted_bug(outcome) else covered
         yield from verdicts.brief_lines(results, explained)
     else:
         yield from verdicts.problem_lines(results, outcome.scenario.coverage)

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 import checker
 from checker.events import NEMESIS, Event
-from fencepost.diagnosis import clusters
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
+from tests.fencepost.diagnosis.failovers import diagnosis_of
 
 RECORDED = Path(__file__).with_name("recorded")
 #: The nemesis events that no diagnosis reads.
@@ -33,7 +33,7 @@ class Recording(msgspec.Struct):
         history = checker.History.of(self.events)
         findings = checker.check(history, [self.claim], checker.Options(promises=self.promises)).claims[self.claim]
         finding = next((one for one in findings.findings if one.verdict is checker.Verdict.INVALID), None)
-        return finding, finding and clusters.diagnose(finding, history, self.promises)
+        return finding, finding and diagnosis_of(finding, history, self.promises)
 
     def of_keys(self, keys):
         kept = [one for one in self.events if (one.f not in _NOISE if one.process == NEMESIS else one.key in keys)]
@@ -45,7 +45,7 @@ def load(name):
 
 
 def _without_position(diagnosis):
-    return diagnosis and replace(diagnosis, origin=None)
+    return diagnosis and replace(diagnosis, origin=None, calls=())
 
 
 def record(name, folder, claim):

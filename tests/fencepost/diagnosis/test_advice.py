@@ -21,8 +21,8 @@ def test_a_call_that_the_program_repeats_is_no_blind_retry(tmp_path):
 
 def test_a_server_s_fault_gets_no_line_and_an_exception_its_text(tmp_path):
     failures = {failure.id: failure for failure in replayed("tooz_1708836", tmp_path).failures}
-    stalled = entry_of(failures["f50bb1d2"])
-    assert (stalled.where, stalled.fix, stalled.hint, "disk-stall" in stalled.seen) == ((), "", "", True)
+    stalled = entry_of(failures["f50bb1d2"], tmp_path)
+    assert (stalled.where, stalled.fix, stalled.hint, "disk-stall" in str(stalled.steps)) == ((), "", "", True)
     raised = failures["f05ffc64"]
     assert (raised.shown_claim, raised.source.frames[0].function) == ("errors", "__init__")
     assert "ToozError: Not Found" in raised.seen
@@ -52,7 +52,8 @@ def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
     outages = [failure for failure in (*test.failures, *test.unconfirmed) if failure.claim == "available"]
     assert {outage.shown_claim for outage in outages} == {"recovery"}
     # One outage has ended, and only that one can be declared.
-    assert {("503" in outage.seen, bool(outage.hint)) for outage in outages} == {(True, False), (False, True)}
+    assert {bool(outage.hint) for outage in outages} == {False, True}
+    assert all("503" in str(entry_of(outage, tmp_path).steps) for outage in outages if not outage.hint)
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """What is named as the first thing that went wrong in a cluster, and when advice is given."""
 
 import lzma
+from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -21,7 +22,7 @@ from tests.fencepost.diagnosis.cluster_histories import (
     history,
     leader,
 )
-from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, SURVIVES, citing, finding_of
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, SURVIVES, citing, diagnosis_of, finding_of
 
 ROAMING = Promises(survives=SURVIVES, clock="monotonic")
 
@@ -30,7 +31,7 @@ def diagnosed(*parts, claim="mutual-exclusion", promises=PINNED):
     run = history(*parts)
     if any(one.token is not None for one in run.operations):
         promises = Promises(tokens="per-key", survives=SURVIVES, connects_to=promises.connects_to)
-    return clusters.diagnose(finding_of(run, claim, promises), run, promises)
+    return diagnosis_of(finding_of(run, claim, promises), run, promises)
 
 
 def test_a_grant_that_dies_with_its_leader_calls_for_a_majority():
@@ -38,7 +39,7 @@ def test_a_grant_that_dies_with_its_leader_calls_for_a_majority():
     assert (found.name, found.origin) == ("lost grant", 2)
     assert found.when == "n1, the leader, was killed 43 ms after it confirmed; n3 took over"
     assert found.fix.endswith("a majority has stored it")
-    assert [round(time / 1e9, 3) for time, _ in found.seen] == [5, 5.043, 8, 9]
+    assert [round(time / 1e9, 3) for time, _ in found.seen] == [0, 5, 5.043, 8, 9]
 
 
 @pytest.mark.parametrize("leaders", [[], [leader(0, "n1"), leader(18, "n3")]])
@@ -177,7 +178,7 @@ def test_the_diagram_has_a_lane_for_each_node_and_none_for_a_bystander():
     assert about_nodes == [((0,), (0,), ()), ((0,), (), (0,)), ((2,), (2,), (0,)), ((2,), (2,), (0,))]
 
 
-@pytest.mark.parametrize(("promises", "node"), [(PINNED, "n2"), (ROAMING, "n1")])
+@pytest.mark.parametrize(("promises", "node"), [(PINNED, "n2"), (replace(ROAMING, connects_to="any"), "n1")])
 def test_the_steps_name_the_leader_if_the_client_chose_its_own_node(promises, node):
     run = history(leader(0, "n1"), grant(5, 2), *FAILOVER[2:])
     finding = finding_of(run, "mutual-exclusion", promises)
@@ -186,7 +187,7 @@ def test_the_steps_name_the_leader_if_the_client_chose_its_own_node(promises, no
 
 
 def test_an_entry_keeps_its_diagnosis_and_an_earlier_one_still_opens(tmp_path):
-    entry = bug_entry.diagnosed(diagnosed(*FAILOVER), BugEntry("mutual-exclusion", "two holders"), None)
+    entry = bug_entry.diagnosed(diagnosed(*FAILOVER), BugEntry("mutual-exclusion", "two holders"))
     assert [label for label, _ in entry.rows() if label] == ["When", "Seen", "Cause", "Fix", "Docs"]
     bug_entry.write(tmp_path, [entry])
     assert bug_entry.read(tmp_path) == [entry]
@@ -243,7 +244,7 @@ def test_a_slow_service_is_not_called_stuck():
     data = {"slow": "recovery", "measured": "after 52 s", "advice": "declare 60s", "index": 9}
     finding = checker.Finding("recovery", checker.Verdict.INVALID, "", data=data)
     found = clusters.diagnose(finding, history(leader(0, "n1"), fault("kill", "n1", 5)))
-    entry = bug_entry.diagnosed(found, BugEntry("recovery", ""), None)
+    entry = bug_entry.diagnosed(found, BugEntry("recovery", ""))
     assert (entry.diagnosis, entry.hint, entry.cause) == ("late recovery", "declare 60s", "")
 
 

@@ -6,6 +6,7 @@ from itertools import accumulate
 from unittest import mock
 
 import pytest
+from msgspec import structs
 
 import checker
 from checker import Options, Promises
@@ -47,7 +48,10 @@ def test_a_heartbeat_that_ends_is_not_the_bug_of_the_release_that_follows(tmp_pa
     run = RunFolder(tmp_path / heartbeat.folder)
     results = json.loads(run.results.read_text())
     _, sequel = (tuple(call.index for call in one.operations) for _, one in explanation.worst_first(results))
-    drawn = [bug_entries.diagram(run, heartbeat.claim, cited) for cited in (heartbeat.cited, (), sequel)]
+    drawn = [
+        bug_entries.entry_of(structs.replace(heartbeat, cited=cited), tmp_path).diagram
+        for cited in (heartbeat.cited, (), sequel)
+    ]
     assert drawn[0] == drawn[1] != drawn[2]
     assert (release.source.frames[0].line, release.mistake.name) == (800, UNCHECKED_RELEASE)
 

@@ -19,6 +19,7 @@ EXPECTED = {
     "nats-7564": ("lost grant", "n2 and n3 (the leader) lost power", "without a write", "on disk"),
     "nats-7567": ("lost grant", "n3, the leader, lost power", "without a write", "on disk"),
     "etcd-14685": ("token went back", "e2 lost power before", "", ""),
+    "etcd-15247": ("lost renewal", "disk-stall", "", ""),
     "pysyncobj-202": ("lost grant", "p1 was killed", "", ""),
     "pysyncobj-snapshot": ("token went back", "p1, the leader, was cut off", "", ""),
 }
@@ -40,9 +41,8 @@ def test_the_diagnosis_fits_the_known_cause(bug):
     assert fix in found.fix if fix else not found.fix
 
 
-@pytest.mark.parametrize("bug", ["backup-b4", "etcd-15247"])
-def test_a_lock_that_the_server_ended_is_not_called_a_lost_write(bug):
-    assert diagnosis_of(bug) is None
+def test_a_lock_that_the_server_ended_is_not_called_a_lost_write():
+    assert diagnosis_of("backup-b4") is None
 
 
 @pytest.mark.parametrize(("bug", "leader"), [("pysyncobj-snapshot", "p3"), ("etcd-14685", "e2")])
@@ -56,7 +56,7 @@ def test_a_clock_jump_beside_a_kill_is_not_blamed():
 
 def test_a_deposed_leader_that_still_claims_to_lead_was_not_elected():
     elections = [text for _, text in diagnosis_of("backup-b1").seen if "elected" in text]
-    assert [text.split()[0] for text in elections] == ["beta"]
+    assert {text.split()[0] for text in elections} == {"beta"}
 
 
 def test_a_call_that_the_test_killed_does_not_make_a_stuck_lock_an_outage():

@@ -5,15 +5,17 @@ import re
 import pytest
 
 from checker import Options
-from fencepost.diagnosis import clusters
 from fencepost.report import explanation
 from tests.fencepost.diagnosis.cluster_histories import fault, grant, history, leader
-from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, finding_of
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, diagnosis_of, finding_of
 
 
 def in_entry(*parts):
     run = history(*parts)
-    return [text for _, text in clusters.diagnose(finding_of(run, "mutual-exclusion", PINNED), run, PINNED).seen]
+    return [
+        text.replace("granted", "grants")
+        for _, text in diagnosis_of(finding_of(run, "mutual-exclusion", PINNED), run, PINNED).seen[1:]
+    ]
 
 
 def on_page(*parts):

@@ -165,7 +165,8 @@ def test_log_text_stays_text_in_the_report_the_issue_and_the_finding(run, tmp_pa
     best.write(kept)
     night = Finding.parse(best.describing(Finding(violation.signature, "", (), NIGHTS, Size(0, 0, 0))).to_dict())
     for text in (run.issue.read_text(), kept.issue.read_text(), page(night)):
-        [line] = [line for line in text.splitlines() if "alert" in line]
+        *in_entry, line = [line for line in text.splitlines() if "alert" in line]
+        assert all("<" not in row and row.isprintable() for row in in_entry)
         assert line.startswith("    ")
         assert "4.020 s" in line
         assert line.isprintable()

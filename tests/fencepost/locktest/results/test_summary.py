@@ -99,7 +99,7 @@ def test_the_printed_command_finds_its_case(found):
 @pytest.mark.parametrize(("number", "request_", "holders"), [(0, "DEL", (1, 2)), (1, "EXPIRE", (0, 1))])
 def test_the_diagram_marks_the_lease_the_request_and_the_overlap(found, number, request_, holders):
     failure = found[0].failures[number]
-    rows = bug_entries.diagram(RunFolder(found[1] / failure.folder), failure.claim).rows
+    rows = bug_entries.entry_of(failure, found[1]).diagram.rows
     assert [(row.lane, row.holders) for row in rows if row.text == "lease ends"] == [(0, ())]
     assert [(row.text, row.lane, row.holders) for row in rows if row.at_fault] == [(request_, 0, (1,))]
     assert {row.holders for row in rows if row.overlap} == {holders}
@@ -116,7 +116,7 @@ def test_a_rival_that_found_the_lock_free_does_not_read_as_a_second_holder(befor
 
 def test_the_diagram_marks_a_lease_that_ends_during_a_delayed_release(tmp_path):
     (failure,) = replayed("GetThenDelete", tmp_path, only=("release.DEL.hold-request",)).failures
-    rows = bug_entries.diagram(RunFolder(tmp_path / failure.folder), failure.claim).rows
+    rows = bug_entries.entry_of(failure, tmp_path).diagram.rows
     assert [row.text for row in rows if row.at_fault or "lease" in row.text.split()] == [
         "lease ends",
         "DEL arrives late",

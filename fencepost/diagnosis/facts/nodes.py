@@ -1,0 +1,105 @@
+"""Lists the faults and elections before a violation, and what the nodes reported. See `story_steps` for their order."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from checker import Finding
+from checker.claims import log_messages, replica_digests
+from checker.faults.traits import traits
+from checker.history import NEMESIS, OPEN, Event, Operation
+from checker.timeline import NANOSECONDS
+from checker.verdict import Fault
+from cluster.plurals import counted
+from fencepost.diagnosis.clusters import story_steps, wording
+from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.facts.fact import Fact
+from nemesis.cluster_monitor import BECAME_PRIMARY
+from nemesis.faults.clients import client_name
+from nemesis.kinds import MESSAGE_FAULTS
+
+#: An entry lists this many faults of its period, half from each end, and the last elections and exits.
+FAULTS_MAX, ELECTIONS_MAX, EXITS_MAX = 4, 4, 3
+
+
+def faults_and_leaders(
+    cluster: Cluster, start: int, end: int, decisive: Sequence[Operation], calls: Sequence[Operation]
+) -> list[Fact]:
+    """Return the faults and leaders between two positions. Damage can stay hidden, so earlier faults fill the rest."""
+    clients = {client_name(cluster.timeline.client(call.process)) for call in (*decisive, *calls)}
+    first = min([start, *(call.index for call in calls)])
+    faults = [one for one in cluster.timeline.faults if one.start <= end and _matters(one, clients, first)]
+    during = [fault for fault in faults if start <= (fault.end or OPEN)]
+    earlier = [fault for fault in faults if fault not in during]
+    half = FAULTS_MAX // 2
+    of_round = (fault for fault in reversed(earlier) if cluster.round_start <= fault.start)
+    shown = list(dict.fromkeys([*during[:half], *during[-half:], *of_round]))[:FAULTS_MAX]
+
+    found = [fact for fault in faults if fault in shown for fact in _of_fault(fault, cluster, decisive, end)]
+    for group in (earlier, during):
+        if omitted := [fault for fault in group if fault not in shown]:
+            kinds = ", ".join(dict.fromkeys(fault.kind for fault in omitted))
+            text = f"({counted(len(omitted), 'more fault')}: {kinds})"
+            found.append(Fact(_ns(omitted[0].start_s), text, tuple(fault.start for fault in omitted)))
+    if cluster.size > 1:
+        found += _leaders(cluster, min([first, *(fault.start for fault in shown)]), end, decisive)
+    return found
+
+
+def _matters(fault: Fault, clients: set[str], since: int) -> bool:
+    if traits(fault.kind).group != "clients":
+        return True
+    if fault.kind in MESSAGE_FAULTS or (fault.end or OPEN) < since:  # a request's line has its fault
+        return False
+    return traits(fault.kind).client_facing or not clients.isdisjoint(fault.targets)
+
+
+def _of_fault(fault: Fault, cluster: Cluster, calls: Sequence[Operation], end: int) -> Iterator[Fact]:
+    doubt = "" if fault.took_effect else " (its effect was not verified)"
+    yield Fact(cluster.onset_ns(fault, calls), wording.happening(fault, cluster) + doubt, (fault.start,))
+    if fault.healing is not None and fault.healing_s is not None and fault.healing < end:
+        yield Fact(_ns(fault.healing_s), wording.ending(fault, cluster), (fault.healing,))
+
+
+def _leaders(cluster: Cluster, start: int, end: int, calls: Sequence[Operation]) -> Iterator[Fact]:
+    leaders = [leader for leader in cluster.timeline.leaders if leader.index < end]
+    for leader in [leader for leader in leaders if leader.index <= start][-1:] or leaders[:1]:
+        yield Fact(_ns(leader.time_s), f"{cluster.named(leader.node)} leads{leader.in_term}", (leader.index,))
+    elections = list(story_steps.elections(cluster, start, end, calls))
+    if omitted := elections[:-ELECTIONS_MAX]:
+        indexes = tuple(leader.index for _, leader in omitted)
+        yield Fact(omitted[0][0], f"({counted(len(omitted), 'more election')})", indexes)
+    for time_ns, leader in elections[-ELECTIONS_MAX:]:
+        yield Fact(time_ns, wording.election(leader, cluster), (leader.index,))
+    for event in _recorded(cluster, BECAME_PRIMARY, end)[-ELECTIONS_MAX:]:
+        node = str((event.value or {}).get("node"))
+        yield Fact(event.time, f"{cluster.named(node)} reports that it is the primary", (event.index,))
+
+
+def reports(finding: Finding, cluster: Cluster, start: int, end: int, suspect: str | None) -> Iterator[Fact]:
+    """Yield exits, failed probes and logged errors up to `end`, and the states of replicas that may differ."""
+    for event in _recorded(cluster, "exit", end)[-EXITS_MAX:]:
+        value = event.value or {}
+        who = cluster.named(str(value.get("client") or value.get("node")))
+        yield Fact(event.time, f"{who} is found dead", (event.index,))
+    for probe in cluster.timeline.ready:
+        if start <= probe.index <= end and probe.missing:
+            text = f"the readiness probe fails for {wording.listed(map(cluster.named, probe.missing))}"
+            yield Fact(_ns(cluster.seconds(probe.index)), text, (probe.index,))
+    data = finding.data
+    if finding.claim == log_messages.CLAIM:
+        yield Fact(_ns(data["read_s"]), f"{cluster.named(data['node'])} logs: {data['text']}", (data["index"],))
+    rounds = list(replica_digests.rounds(cluster.history.events))
+    for event, taken in rounds:
+        is_cited = event.index in data.get("between", ())
+        if is_cited or (event is rounds[-1][0] and suspect in taken.behind()):
+            states = (f"{cluster.named(one.node)} at {one.position} ({one.digest[:8]})" for one in taken.readings)
+            yield Fact(event.time, f"positions and digests: {', '.join(states)}", (event.index,))
+
+
+def _recorded(cluster: Cluster, f: str, end: int) -> list[Event]:
+    return [event for event in cluster.history.events[: end + 1] if event.f == f and event.process == NEMESIS]
+
+
+def _ns(seconds: float) -> int:
+    return round(seconds * NANOSECONDS)

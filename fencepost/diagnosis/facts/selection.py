@@ -1,0 +1,66 @@
+"""Chooses the period and the calls that a violation is about, and merges their facts."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from msgspec.structs import replace
+
+from checker import Finding, History, Promises
+from checker.history import Operation
+from cluster.wire.log import Record
+from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.clusters.diagnosis import Diagnosis
+from fencepost.diagnosis.clusters.incident import is_grant
+from fencepost.diagnosis.facts import calls, nodes, outage
+from fencepost.diagnosis.facts.fact import Fact
+from fencepost.diagnosis.facts.requests import Requests
+from fencepost.diagnosis.first_violations import shown_at
+
+
+def of_violation(
+    finding: Finding,
+    cluster: Cluster,
+    wire: Sequence[Record] = (),
+    diagnosis: Diagnosis | None = None,
+    suspects: Collection[int] = (),
+) -> list[Fact]:
+    """Return the facts of a violation in the order of their times.
+
+    `suspects` are the history indexes of further calls that must be shown, beside those of the finding and diagnosis.
+    """
+    history = cluster.history
+    if not history.events:
+        return []
+    decisive = _decisive(finding, cluster, {*suspects, *(diagnosis.calls if diagnosis else ())})
+    shown = shown_at(finding, history.events)
+    if not decisive and finding.key is not None:  # only the nodes' own log shows what went wrong on this lock
+        decisive = [call for call in history.by_key.get(finding.key, ()) if is_grant(call) and call.end <= shown][-1:]
+    end = max([shown, *(calls.position(call) for call in decisive)])
+    is_outage = outage.is_outage(finding, decisive)
+    is_of_one_lock = len({call.key for call in decisive}) == 1 and finding.key is not None
+    on_lock = calls.on_locks(decisive, cluster, end) if is_of_one_lock or not is_outage else []
+    start = min((call.index for call in decisive), default=finding.data.get("between", [end])[0])
+
+    found = nodes.faults_and_leaders(cluster, start, end, decisive, on_lock)
+    found += calls.facts(on_lock, decisive, cluster, Requests(wire, cluster), end, [fact.time for fact in found])
+    if is_outage and (cluster.size > 1 or not on_lock):
+        found += outage.facts(decisive, cluster, end)
+    found += nodes.reports(finding, cluster, start, end, diagnosis.node if diagnosis else None)
+    return sorted(found, key=lambda fact: fact.time)
+
+
+def stored_in(
+    diagnosis: Diagnosis | None, finding: Finding, history: History, promises: Promises | None
+) -> Diagnosis | None:
+    """Return a diagnosis with its facts, for a reader who has a test's result but not its runs."""
+    if diagnosis is None:
+        return None
+    found = of_violation(finding, Cluster.at(finding, history, promises), diagnosis=diagnosis)
+    return replace(diagnosis, seen=tuple((fact.time, fact.text) for fact in found))
+
+
+def _decisive(finding: Finding, cluster: Cluster, others: set[int]) -> list[Operation]:
+    cited = (call.index for call in finding.operations)
+    indexes = {*cited, *finding.data.get("renewals", ()), finding.data.get("late_renewal"), *others}
+    return [call for call in cluster.history.operations if call.index in indexes]
