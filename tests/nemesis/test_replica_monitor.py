@@ -45,7 +45,7 @@ class CatchingUp(Logs):
         return state
 
 
-async def judged(system, *rounds):
+async def judged(system, *rounds, recovery_s=0):
     events = [Event(0, 0, "nemesis", "info", "phase", value={"name": "main"})]
 
     def record(*fields, value):
@@ -55,7 +55,7 @@ async def judged(system, *rounds):
     monitor = ReplicaMonitor(place, record)
     for logs in rounds:
         system.logs = dict(zip(place.nodes, logs.split(), strict=False))
-        await monitor.read_settled(place.nodes)
+        await monitor.read_settled(place.nodes, recovery_s)
     return checker.check(events, ["fencing"], checker.Options(plan=checker.Plan(clients=1)))
 
 
@@ -92,3 +92,18 @@ async def test_a_settled_reading_waits_for_a_node_that_lags(monkeypatch):
 
 async def test_a_system_without_a_probe_gets_no_claim():
     assert "agreement" not in (await judged(SimpleNamespace(), "a b c")).claims
+
+
+@pytest.mark.parametrize(
+    ("system", "rounds", "verdict"),
+    [
+        (Logs, ["a a a", "ab ab a"], Verdict.UNKNOWN),
+        (VersionedLogs, ["abc abc ab"], Verdict.UNKNOWN),
+        (CatchingUp, ["a a a", "axy axy a"], Verdict.VALID),
+        (Logs, ["a a a", "ab a a"], Verdict.VALID),  # a leader may count ahead
+        (Logs, ["ab ab a"], Verdict.VALID),  # its positions may count something else
+    ],
+)
+async def test_a_node_that_stays_behind_is_a_doubt(system, rounds, verdict, monkeypatch):
+    monkeypatch.setattr(replica_monitor, "CATCH_UP_S", 0)
+    assert (await judged(system(), *rounds, recovery_s=0.01)).claims["agreement"].verdict is verdict

@@ -8,10 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from checker.history import OPEN, Operation
-from checker.lock.grant_intervals import calls_by_grant
-from checker.operations import UNCONFIRMED
 from checker.verdict import Fault
-from fencepost.diagnosis.clusters.incident import Incident, is_denial, is_grant
+from fencepost.diagnosis.clusters.incident import Incident, is_denial, is_grant, is_refusal
 
 
 def is_lost_without(incident: Incident, suspects: Collection[Fault]) -> bool:
@@ -24,15 +22,13 @@ def is_lost_without(incident: Incident, suspects: Collection[Fault]) -> bool:
 
 
 def outlived(incident: Incident, restarts: Sequence[Fault]) -> bool:
-    """Return whether any lock that was granted before these restarts was still held after them."""
-    start = min(fault.start for fault in restarts)
-    end = max(fault.healing or OPEN for fault in restarts)
+    """Return whether a lock was refused after these restarts, although no call since can have taken it."""
+    restarted = max(fault.healing or OPEN for fault in restarts)
     for calls in incident.cluster.history.by_key.values():
-        for grant, uses in calls_by_grant(calls, ("release", "renew")).items():
-            answers = (call.completion for call in uses if call.outcome == "ok" and grant < start and end < call.index)
-            is_confirmed = any(answer and UNCONFIRMED not in (answer.value or {}) for answer in answers)
-            if is_confirmed and not any(is_grant(call) and start < call.end < uses[-1].end for call in calls):
-                return True
+        later = [call for call in calls if call.f == "acquire" and restarted < (call.completion or call.invoke).index]
+        taken = min((call.index for call in later if call.outcome != "fail"), default=OPEN)
+        if any(is_refusal(call) and restarted < call.index and call.end < taken for call in later):
+            return True
     return False
 
 

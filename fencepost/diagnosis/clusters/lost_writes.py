@@ -107,8 +107,8 @@ def forgotten_grant(incident: Incident) -> Diagnosis | None:
     if _may_have_diverged(incident) or controls.is_lost_without(incident, suspects):
         return found
     if cluster.all_restarted(incident.faults) and _has_lease(incident):
-        if controls.outlived(incident, suspects):  # so grants are stored, and their leases restored
-            return replace(found, when=f"{found.when}; other locks survived that")
+        if controls.outlived(incident, suspects):  # so grants are stored
+            return replace(found, when=f"{found.when}; some locks were still held after that")
         fix = "store a grant on disk before confirming it, and restore it with its lease at a restart"
         return replace(found, cause="the lock did not survive the restart of all nodes", fix=fix)
     if incident.reuses_token and successor:

@@ -69,7 +69,7 @@ def facts(
     lines = _Lines(calls, decisive, cluster, requests, end)
     groups = lines.groups(sorted(changes_ns))
     kept = _nearest(groups, set(invocations(decisive)))
-    found = []
+    found: list[Fact] = []
     for is_kept, run in groupby(enumerate(groups), lambda item: item[0] in kept):
         neighbours = [group for _, group in run]
         if is_kept or len(neighbours) == 1:

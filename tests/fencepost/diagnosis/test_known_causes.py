@@ -20,6 +20,10 @@ EXPECTED = {
     "nats-7567": ("lost grant", "n3, the leader, lost power", "without a write", "on disk"),
     "etcd-14685": ("token went back", "e2 lost power before", "", ""),
     "etcd-15247": ("lost renewal", "disk-stall", "", ""),
+    "etcd-12535": ("replicas diverged", "(n1) was stopped", "(n1) lacks", ""),
+    "ra-336": ("partial outage", "lock1 took over after its restart", "", ""),
+    "ra-lost-renewal": ("lost renewal", "(lock1), the leader, was cut off", "(lock1) confirmed a renewal", "majority"),
+    "ra-searched-renewal": ("lost renewal", "lock2, the leader, was cut off", "", ""),
     "pysyncobj-202": ("lost grant", "p1 was killed", "", ""),
     "pysyncobj-snapshot": ("token went back", "p1, the leader, was cut off", "", ""),
 }

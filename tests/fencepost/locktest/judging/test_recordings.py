@@ -14,6 +14,7 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results.result import State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
+from tests.fencepost.diagnosis import checked_entries
 from tests.fencepost.locktest.replay import CLUSTER_FAULTS, RECORDINGS, StaleRecordingError, load, replayed
 from tests.sampling import first_quick
 
@@ -49,8 +50,10 @@ def test_a_correct_lock_passes(name, rows, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(path.name.removesuffix(".json.xz") for path in RECORDINGS.iterdir()))
-def test_the_second_opinion_finds_nothing_that_a_result_lacks(name, tmp_path):
-    assert replayed(name, tmp_path).cases  # the replay asks it
+def test_a_result_lacks_nothing_and_its_entries_are_true(name, tmp_path):
+    result = replayed(name, tmp_path)  # the replay asks the second opinion
+    assert result.cases
+    checked_entries.check_test(result, tmp_path)
 
 
 @pytest.mark.slow

@@ -18,6 +18,7 @@ from fencepost.locktest.results.result import State
 from fencepost.run_folder import RunFolder
 from tests.checker import script
 from tests.fencepost import typed
+from tests.fencepost.diagnosis import checked_entries
 from tests.fencepost.locktest import replay, second_opinion
 from tests.fencepost.locktest.periods import table
 from tests.fencepost.locktest.second_opinion import EXIT, HANG, NO_GRANT, NOT_BACK, OUTAGE, OVERLAP, TOKEN
@@ -84,6 +85,7 @@ def replayed(row, runs, command, engine, source, folder):
         done = typed.fencepost(*arguments, cwd=source)
     stored = next((folder / "out").rglob(result.FILE), None)
     assert stored, done.stdout + done.stderr
+    checked_entries.check_test(result.read(stored.parent), stored.parent)
     return done, result.read(stored.parent), {kind for history in histories for kind in noticed(*history, folder)}
 
 

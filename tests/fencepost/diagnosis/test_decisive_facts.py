@@ -1,0 +1,122 @@
+"""An entry has the fact that decides its bug, and one bug has one entry."""
+
+import pytest
+
+import checker
+from checker import History, Options, Promises
+from fencepost.diagnosis import culprit, facts, mistakes, source_lines
+from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.findings import same_bug
+from fencepost.locktest.results import bug_entries
+from fencepost.report import bug_entry, request_diagram
+from fencepost.report.history_view import HistoryView
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results import bug_report, step_table
+from tests.fencepost.diagnosis import recorded_clusters
+from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, diagnosis_of, finding_of
+from tests.fencepost.locktest import constructed_runs
+from tests.fencepost.locktest.replay import replayed
+
+EXCLUSION = "mutual-exclusion"
+
+
+def diagnosed(*parts):
+    run = history(leader(0, "n1"), *parts)
+    return diagnosis_of(finding_of(run, EXCLUSION, PINNED), run, PINNED)
+
+
+def test_a_long_hold_is_folded_and_keeps_its_renewals():
+    refusals = (call(10 + tenth / 10, 2, "acquire", "fail held") for tenth in range(200))
+    run = history(grant(1, 1), *refusals, call(15.05, 1, "renew lease_ms=60000", "ok"), grant(40, 3))
+    finding = finding_of(run, EXCLUSION, PINNED)
+    found = facts.of_violation(finding, Cluster.at(finding, run, PINNED))
+    assert len(found) <= 5
+    assert sorted(index for fact in found for index in fact.events) == [one.index for one in run.operations]
+
+
+def test_a_grant_that_the_new_leader_kept_was_not_forgotten():
+    found = diagnosed(*FAILOVER[1:4], call(8.5, 3, "acquire", "fail held"), grant(20, 3))
+    assert found is None or "forgot" not in found.summary
+
+
+@pytest.mark.parametrize("survives", [False, True])
+def test_storage_is_blamed_only_if_no_lock_survived_the_restart(survives):
+    other = grant(1, 2, key="b"), call(8, 3, "acquire", "fail held" if survives else "info timeout", key="b")
+    assert bool(diagnosed(*other, grant(2, 1), fault("kill", "n1 n2 n3", 5, 6), grant(9, 3)).fix) != survives
+
+
+def test_a_lost_renewal_is_the_bug_that_0_2_0_called_a_lost_grant(tmp_path):
+    entry = recorded_clusters.load("ra-lost-renewal").entry(tmp_path)
+    assert same_bug.in_a_replay(bug_entry.BugEntry(EXCLUSION, "", diagnosis="lost grant"), [EXCLUSION], [entry])
+
+
+@pytest.mark.parametrize("name", ["ra-336", "ra-searched-renewal"])
+def test_a_diagram_has_the_faults_and_few_refusals(name):
+    recording = recorded_clusters.load(name)
+    view = HistoryView.of(recording.events, Options(promises=recording.promises))
+    texts = [row.text for row in request_diagram.diagram(recording.violation()[0], view, ()).rows]
+    assert any("cut off" in text for text in texts)
+    assert texts.count("acquire: refused") <= 2
+    assert not any(text.endswith(" fail") for text in texts)
+
+
+def test_a_replica_that_stays_behind_is_one_entry_with_its_own_log(tmp_path):
+    recording, folder = recorded_clusters.load("etcd-12535"), RunFolder(tmp_path)
+    for node, lines in {"n1": ["ERROR no peer", "ERROR no such lease"], "n2": ["ERROR no peer", "ERROR other"]}.items():
+        folder.timed_log(node).parent.mkdir(parents=True)
+        folder.timed_log(node).write_text("".join(f"    4.100 {line}\n" for line in lines))
+    folder.repro.write_text("")
+    results = checker.check(
+        recording.events, ["asserted", "available", "agreement"], Options(promises=recording.promises)
+    )
+    assert results.claims["agreement"].verdict is checker.Verdict.UNKNOWN
+    bug_report.write(folder, results.to_dict(), recording.events)
+    (entry,) = bug_entry.read(tmp_path)
+    assert (entry.claim, entry.covers, entry.logs) == ("asserted", ("available",), ("n1  ERROR no such lease",))
+
+
+def test_the_steps_of_a_roaming_client_name_no_node():
+    recording = recorded_clusters.load("redis-py-3560")
+    assert "n3" not in str(step_table.lines(recording.events, recording.promises))
+
+
+@pytest.mark.parametrize(("name", "useful"), [("redis-py-3560", True), ("etcd-12535", False), ("ra-336", False)])
+def test_a_run_is_traced_only_if_a_line_can_be_at_fault(name, useful):
+    recording = recorded_clusters.load(name)
+    assert source_lines.may_find(Blame(recording.violation()[0], History.of(recording.events), [], 3)) == useful
+
+
+@pytest.mark.parametrize(
+    ("requests", "blamed"),
+    [("> 1 SET nil; > 1 DEL 1", True), ("> 1 SET nil; > 1 DEL 0", False), ("> 1 create ok; > 1 delete ok", False)],
+)
+def test_a_refused_client_is_blamed_for_deleting_what_it_had_not_stored(requests, blamed):
+    steps = f"{constructed_runs.grant(0)}; 1 acquire k; {requests}; 1 fail held; {constructed_runs.grant(2)}"
+    found = constructed_runs.blame(EXCLUSION, steps)
+    assert bool(mistakes.recognize(found)) == blamed
+    assert not blamed or culprit.find(found).request.label == "DEL"
+
+
+@pytest.mark.parametrize(("sender", "blamed"), [(3, True), (0, False)])
+def test_a_session_lacks_a_heartbeat_only_if_its_own_client_was_silent(sender, blamed):
+    steps = f"{constructed_runs.grant(0)}; {f'> {sender} ping; ' * 30}{constructed_runs.grant(2)}"
+    found = constructed_runs.blame(EXCLUSION, steps, lease="session")
+    found.promises = Promises(lease="session", session_timeout_s=2)
+    assert bool(mistakes.recognize(found)) == blamed
+
+
+@pytest.mark.slow
+def test_a_missing_o_excl_is_one_bug_with_its_released_ids(tmp_path):
+    (failure,) = replayed("gitpython_1619", tmp_path).failures
+    assert {part.id for part in failure.parts} == {"ff62448f", "fb28de84", "fe936e50"}
+    assert ("O_EXCL" in bug_entries.entry_of(failure).fix, failure.source.frames[0].line) == (True, 972)
+
+
+@pytest.mark.slow
+def test_a_missing_heartbeat_is_one_bug_and_no_wrong_answer(tmp_path):
+    (entry, failure), (other, _) = bug_entries.listed(replayed("tooz_1752225", tmp_path))
+    assert (failure.id, failure.mistake.name, other.claim) == ("fe84c069", mistakes.NO_HEARTBEAT, "timely")
+    assert "told" not in entry.sentence
+    assert "restart" not in entry.text()
