@@ -22,8 +22,9 @@ from fencepost.diagnosis.blame import Blame
 OF_ONE_CALL = (lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM)
 #: The weakness of every bug that a search finds after a fault.
 RANDOM_FAULTS = "random faults"
-#: Which write a cluster loses is chance, and any bug can make its replicas diverge.
-_SAME_DIAGNOSIS = {"lost release": "lost grant", "lost renewal": "lost grant", "replicas diverged": ""}
+#: Which write a cluster loses is chance, and any bug can make its replicas diverge. A renewal is lost
+#: with its grant, or by a node that serves without a majority.
+_SAME_DIAGNOSIS = {"lost release": "lost grant", "lost renewal": "", "replicas diverged": ""}
 _TOKEN_WENT_BACK = "token went back"
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 import checker
-from fencepost.diagnosis import clusters, mistakes
+from fencepost.diagnosis import clusters, facts, mistakes
 from fencepost.locktest.judging.attempt import headline
 from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -110,5 +110,6 @@ def _shown_by(failure: Failure, story: Reduced, test: Path) -> Failure:
     if failure.source is not None:  # only the original run was traced, and it points to the client
         return failure
     promises = StoredRun(run).drawing_options.promises
-    diagnosis = clusters.diagnose(finding, checker.read(run.history), promises, story.experiment)
-    return replace(failure, diagnosis=diagnosis, seen="", hint="")
+    history = checker.read(run.history)
+    diagnosis = clusters.diagnose(finding, history, promises, story.experiment)
+    return replace(failure, diagnosis=facts.stored_in(diagnosis, finding, history, promises), seen="", hint="")

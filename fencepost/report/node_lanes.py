@@ -59,7 +59,11 @@ class NodeLanes:
     def server(self, index: int) -> tuple[int, ...]:
         """Return the lane of the node that decided the call at a history index, if the run shows it."""
         call = self._calls.get(index)
-        node = None if call is None or call.outcome == "info" else self.cluster.server(call)
+        if call is None or call.outcome == "info":
+            return ()
+        node = self.cluster.server(call)
+        if self.cluster.contact(call) not in (None, node):  # a follower may have answered from its own state
+            return ()
         return (self.names.index(node),) if node in self.names else ()
 
     def _was_down(self, node: str, since: int, until: int) -> bool:

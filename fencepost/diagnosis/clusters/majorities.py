@@ -25,6 +25,8 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
     writes = call.outcome == "ok" and call.f in _WRITES
     who = wording.client(call, cluster)
     did = f"granted the lock to {who}" if is_grant(call) else f"answered {who}'s {call.f}"
+    if writes and not is_grant(call):
+        did = f"confirmed {who}'s {wording.noun(call.f)}"
     fix = "answer only after a majority has confirmed that the node's state is current"
     return Diagnosis(
         "served without a majority",

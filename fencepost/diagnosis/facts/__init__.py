@@ -6,7 +6,8 @@ Most bugs match no rule, and a rule can be wrong. So every violation gets the sa
 2. `calls` has each call on the violation's lock, by any client, from the previous holder on.
 3. `outage` counts the calls on all locks that failed, and those that still worked.
 4. `nodes` has the faults and elections before the violation, and what the nodes themselves reported.
-5. Repeats are folded, and whatever is left out of the period is counted.
+5. `witness` has the calls that showed a grant or its session to be alive.
+6. Repeats are folded, and whatever is left out of the period is counted.
 """
 
 from fencepost.diagnosis.facts.fact import Fact

@@ -12,7 +12,7 @@ from cluster.wire.log import Record
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import is_grant
-from fencepost.diagnosis.facts import calls, nodes, outage
+from fencepost.diagnosis.facts import calls, nodes, outage, witness
 from fencepost.diagnosis.facts.fact import Fact
 from fencepost.diagnosis.facts.requests import Requests
 from fencepost.diagnosis.first_violations import shown_at
@@ -46,6 +46,7 @@ def of_violation(
     found += calls.facts(on_lock, decisive, cluster, Requests(wire, cluster), end, [fact.time for fact in found])
     if is_outage and (cluster.size > 1 or not on_lock):
         found += outage.facts(decisive, cluster, end)
+    found += witness.facts(finding, cluster, start)
     found += nodes.reports(finding, cluster, start, end, diagnosis.node if diagnosis else None)
     return sorted(found, key=lambda fact: fact.time)
 
@@ -63,4 +64,6 @@ def stored_in(
 def _decisive(finding: Finding, cluster: Cluster, others: set[int]) -> list[Operation]:
     cited = (call.index for call in finding.operations)
     indexes = {*cited, *finding.data.get("renewals", ()), finding.data.get("late_renewal"), *others}
-    return [call for call in cluster.history.operations if call.index in indexes]
+    proof = witness.proof_of(finding)
+    operations = cluster.history.operations
+    return [call for call in operations if call.index in indexes or (call.index in proof and call.key == finding.key)]

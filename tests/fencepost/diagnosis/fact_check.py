@@ -145,6 +145,8 @@ def _step(time, text, support, run):
         _requests(text, requests, int(text.split()[1]), run, each=len(requests))
     elif text.startswith("until "):
         _outage(time, text, indexes, run)
+    elif events[0]["f"] == "witness":
+        _witness(time, text, events, run)
     elif indexes[0] in run.ends:
         _calls(time, text, indexes, run)
         if requests:
@@ -191,6 +193,16 @@ def _calls(time, text, calls, run):
     _repeats(result, list(map(run.last, calls)))
     assert is_at(next(iter(re.findall(r"arrives at (\S+) s", result)), time), run.last(first))
     assert all(is_at(start, run.events[first]) for start in re.findall(r"called at (\S+) s", result))
+
+
+def _witness(time, text, events, run):
+    assert is_at(time, events[0])
+    _repeats(text, events)
+    assert run.nodes_in(text) == {event["node"] for event in events if "node" in event and not run.roams}
+    for event in events:
+        answer = {"ok": "succeeded", "error": "outcome unknown"}.get(value(event)["answer"], "refused")
+        assert re.search(f"{value(event)['call']}s .*: {answer}", text)
+        assert ("older" in text) == (event["key"] != run.key)
 
 
 def _requests(text, requests, client, run, each=1):

@@ -47,9 +47,10 @@ def test_storage_is_blamed_only_if_no_lock_survived_the_restart(survives):
     assert bool(diagnosed(*other, grant(2, 1), fault("kill", "n1 n2 n3", 5, 6), grant(9, 3)).fix) != survives
 
 
-def test_a_lost_renewal_is_the_bug_that_0_2_0_called_a_lost_grant(tmp_path):
+@pytest.mark.parametrize("former", ["", "lost grant", "served without a majority"])
+def test_a_lost_renewal_is_the_bug_that_0_2_0_named_otherwise(former, tmp_path):
     entry = recorded_clusters.load("ra-lost-renewal").entry(tmp_path)
-    assert same_bug.in_a_replay(bug_entry.BugEntry(EXCLUSION, "", diagnosis="lost grant"), [EXCLUSION], [entry])
+    assert same_bug.in_a_replay(bug_entry.BugEntry(EXCLUSION, "", diagnosis=former), [EXCLUSION], [entry])
 
 
 @pytest.mark.parametrize("name", ["ra-336", "ra-searched-renewal"])

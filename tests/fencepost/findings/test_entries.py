@@ -64,7 +64,7 @@ def test_a_finding_s_page_has_its_place_then_its_replay_and_one_story(any_owner,
     assert finding.entry.where[0].partition(" sent ")[0] in title
     assert replay_line.split()[:2] == ["fencepost", "repro"]
     assert not [line for line in rest if "fencepost repro" in line or "picture.svg" in line]
-    undrawn = replace(finding, entry=replace(finding.entry, diagram=None))
+    undrawn = replace(finding, entry=replace(finding.entry, diagram=None, steps=()))
     assert "picture.svg" in storage.page(undrawn)
 
 
