@@ -151,7 +151,7 @@ def _smallest(plan: Scenario, job: _Job, jobs: int | None, *, may_simulate: bool
     story = example and shrink_to_story.story_of(plan, example, job.store, until, job.say)
     if story:
         run = story.outcome.folder
-        rate = f"{story.finding.claim} is violated in {story.rate}"
+        rate = f"{story.finding.claim} is violated in {story.rate}{story.doubt}"
         return _Small(story.scenario, checker.read(run.history).events, story.finding, story.size, rate, folder=run)
     if plan.test is not None:
         raise shrinking.NothingToShrinkError("no short story failed reliably in time; the original still replays")

@@ -153,6 +153,16 @@ class Status:
 
     def __init__(self, doing: str = "", clock: Callable[[], float] = time.monotonic) -> None:
         self.doing, self._clock, self._began = doing, clock, clock()
+        self.is_narrated = False
+
+    @contextmanager
+    def narrated(self, doing: str) -> Iterator[None]:
+        """Show a phase that prints its own steps, so that a log needs no progress lines meanwhile."""
+        before, self.doing, self.is_narrated = self.doing, doing, True
+        try:
+            yield
+        finally:
+            self.doing, self.is_narrated = before, False
 
     @property
     def elapsed_s(self) -> float:
@@ -183,6 +193,8 @@ def shown(progress: Progress | Status, console: Console) -> Iterator[None]:
 
     def lines() -> None:
         while not over.wait(every_s):
+            if isinstance(progress, Status) and progress.is_narrated:
+                continue
             console.print(progress.line(), markup=False, highlight=False, soft_wrap=True)
 
     thread = threading.Thread(target=lines, name="progress", daemon=True)

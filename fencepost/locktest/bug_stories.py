@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import Failure, LockTestResult
 from fencepost.replays.reduction import stored
+from fencepost.replays.reduction.failed_drafts import FailedDrafts
 from fencepost.replays.reduction.stored import BUDGET_S, Reduced, Reduction
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
@@ -36,9 +37,12 @@ class BugStories:
     def __init__(self, subject: LockUnderTest, folder: RunFolder) -> None:
         search = subject.spec.search
         self._is_replay = search is not None and search.until is not None
+        self._is_scripted = search is None
         self._folder = folder
         self._stories: dict[str | None, Reduced | None] = {}
         self._errors: dict[str | None, str | None] = {}
+        #: In a suite: the directory of each bug's finding, by bug ID.
+        self.findings: Mapping[str, Path] = {}
 
     def wanted(self, result: LockTestResult, log: RunLog, known: Collection[str]) -> list[tuple[Failure, Outcome]]:
         """Return the failures that need a story, one for each entry, with their runs. Those in `known` have one."""
@@ -64,7 +68,9 @@ class BugStories:
             say(f"reducing {failure.kind} ({failure.id}) to a short story, on fresh clusters; Ctrl-C skips this")
             name = f"story.{failure.id}"
             base = dataclasses.replace(run.scenario, name=name)
-            reduction = Reduction(base, finding, min(until, time.monotonic() + BUDGET_S), lambda line: say(f"  {line}"))
+            failed = FailedDrafts(self.findings.get(str(failure.id)))
+            ends = min(until, time.monotonic() + BUDGET_S)
+            reduction = Reduction(base, finding, ends, lambda line: say(f"  {line}"), failed)
             target = partial(self._folder.cases.joinpath, name)
             with reduction.guarded():
                 self._stories[failure.id] = reduction.of(run.folder, self._folder.path, target)
@@ -92,12 +98,16 @@ class BugStories:
         if (story := self._stories[failure.id]) is None:
             hint = f"no short one failed reliably in time; `fencepost shrink {failure.id}` tries for longer"
             return replace(failure, rows=(*failure.rows, ("Story", self._errors.get(failure.id) or hint)))
+        if story.is_reliable and self._is_scripted:
+            failure = replace(failure, repeatable=True)
         return _shown_by(failure, story, self._folder.path)
 
 
 def _shown_by(failure: Failure, story: Reduced, test: Path) -> Failure:
     run, finding = story.outcome.folder, story.finding
-    failure = replace(failure, rows=(("Story", f"{story.size}; it failed in {story.rate} on fresh clusters"),))
+    failure = replace(
+        failure, rows=(("Story", f"{story.size}; it failed in {story.rate} on fresh clusters{story.doubt}"),)
+    )
     if finding.claim != failure.violated:
         return failure
     failure = replace(

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Collection, Hashable
+from collections.abc import Callable, Collection, Hashable, Mapping
+from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -25,8 +27,17 @@ from fencepost.scenario.writer import dump_repro
 logger = logging.getLogger(__name__)
 
 UNFINISHED = "the test has not finished: it is still running, or was killed"
-#: Files the bugs of a checkpoint as findings. It returns the bug IDs of those whose findings need no new example.
-FileBugs = Callable[[Outcome], Collection[str]]
+
+
+class Filed(NamedTuple):
+    """What a suite knows about a test's bugs, by bug ID: which have a story, and the directories of their findings."""
+
+    told: Collection[str] = ()
+    findings: Mapping[str, Path] = {}
+
+
+#: Files the bugs of a checkpoint as findings.
+FileBugs = Callable[[Outcome], Filed]
 
 
 class Checkpoints:
@@ -39,16 +50,17 @@ class Checkpoints:
         self._is_closed = False
         #: The bug IDs for which a suite already has a story.
         self.known: Collection[str] = ()
+        self.findings: Mapping[str, Path] = {}
 
     def is_due(self, so_far: LockTestResult) -> bool:
         # A further ID of a known bug would be reduced again, unless the suite is asked about it.
         has_further_ids = bool(self.known) and any(part.id not in self._stored for part in so_far.parts)
         return has_further_ids or not _symptoms(so_far) <= self._stored
 
-    def store(self, so_far: LockTestResult) -> None:
+    def store(self, so_far: LockTestResult, *, even_if_known: bool = False) -> None:
         """Write and file a checkpoint. A failure is only logged, since the end of the test tries again."""
         with self._writing:
-            if self._is_closed or not self.is_due(so_far):
+            if self._is_closed or not (even_if_known or self.is_due(so_far)):
                 return
             try:
                 self._write(replace(so_far, problems=[UNFINISHED], summary=""))
@@ -68,7 +80,7 @@ class Checkpoints:
         bug_entries.store(so_far, folder.path)
         write_json(folder.path / result.FILE, msgspec.to_builtins(so_far))
         if self._file_bugs is not None:
-            self.known = self._file_bugs(Outcome(self.scenario, folder, merged(so_far, [])))
+            self.known, self.findings = self._file_bugs(Outcome(self.scenario, folder, merged(so_far, [])))
 
 
 def _symptoms(test: LockTestResult) -> set[Hashable]:

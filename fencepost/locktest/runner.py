@@ -249,11 +249,13 @@ class _Test:
         if self.interrupts.first or self.shortage or not on_cluster:
             return
         so_far = self._summarize(self._state)
-        self.checkpoints.store(self._strategy.replayable(so_far, self.checkpoints.scenario))
+        self.checkpoints.store(self._strategy.replayable(so_far, self.checkpoints.scenario), even_if_known=True)
+        self._stories.findings = self.checkpoints.findings
         wanted = self._stories.wanted(so_far, log, self.checkpoints.known)
-        doing, self.progress.doing = self.progress.doing, "trying short stories"
-        self._stories.find(wanted, self._deadline_s, self.interrupts, lambda line: console.print(Text(indented(line))))
-        self.progress.doing = doing
+        with self.progress.narrated("trying short stories"):
+            self._stories.find(
+                wanted, self._deadline_s, self.interrupts, lambda line: console.print(Text(indented(line)))
+            )
         if shortage := disk_space.shortage(self._context.folder.path):
             self.shortage = shortage
             self._ended.append((Exit.HARNESS, shortage))
@@ -301,7 +303,8 @@ class _Test:
             bug_entries.store(done, folder.path)
         for attempt in (*(run.attempt for run in log.runs), *log.repeated_checks.values()):
             if attempt.relative_to(folder.path) in examples:
-                case_directories.write_reports(attempt.outcome)
+                is_used = any(run.earlier and run.causes for run in log.runs if run.attempt is attempt)
+                case_directories.write_reports(attempt.outcome, on_used_cluster=is_used)
         self._stories.write_reports(done)
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from rich.console import Console
 
+from checker.history import Event
 from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
 from fencepost.replays import assignments, reports
@@ -25,9 +26,17 @@ from fencepost.scenario.reproduces import Reproduces
 TRIES = 4
 
 
-def try_once(scenario: Scenario, bug: Reproduces, store: Path, *, until: float = math.inf) -> Trial:
-    """Run the scenario quietly on a fresh cluster, until it shows the bug or the time is up. Raises UserError."""
-    return judge(runner.run(scenario, store, Console(quiet=True), summary=False, stop_at=bug.checks, until=until), bug)
+def try_once(
+    scenario: Scenario,
+    bug: Reproduces,
+    store: Path,
+    *,
+    until: float = math.inf,
+    enough: Callable[[Event], str | None] | None = None,
+) -> Trial:
+    """Run the scenario quietly on a fresh cluster, until it shows the bug or has run `enough`. Raises UserError."""
+    quiet = Console(quiet=True)
+    return judge(runner.run(scenario, store, quiet, summary=False, stop_at=bug.checks, until=until, enough=enough), bug)
 
 
 def replay(

@@ -9,7 +9,7 @@ import math
 import shutil
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -124,6 +124,7 @@ def run(
     find_line: bool = False,
     stop_at: tuple[str, ...] = (),
     until: float = math.inf,
+    enough: Callable[[Event], str | None] | None = None,
 ) -> Outcome:
     """Run a scenario, show its progress and store everything in a new run directory. Raises UserError.
 
@@ -131,12 +132,15 @@ def run(
     and records the keys of unknown SSH hosts. Without `summary`, the caller prints the outcome. With
     `verbose`, that has the table of all checks, and every warning. With `find_line`, a script that shows a
     violation may run a second time; see `source_line_rerun`. A violation of one of the checks `stop_at` ends a run on
-    real nodes, and so does the time `until` on `time.monotonic`; the rest of a simulation costs little.
+    real nodes, and so does the time `until` on `time.monotonic`; the rest of a simulation costs little. `enough` sees
+    each event, and ends the run by returning a reason.
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
     adapters.add_system_folder(scenario.library, scenario.path)  # another process may have loaded the scenario
-    how = _How(stop_at_first, accept_new_host_keys, source_line_rerun.is_traced_at_once(scenario), stop_at, until)
+    how = _How(
+        stop_at_first, accept_new_host_keys, source_line_rerun.is_traced_at_once(scenario), stop_at, until, enough
+    )
     outcome = _run_anywhere(scenario, store_folder, console, how)
     if (retry := loopback_fallback.retry_of(outcome)) is not None:
         console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
@@ -159,6 +163,7 @@ class _How:
     traces: bool
     stop_at: tuple[str, ...] = ()
     until: float = math.inf
+    enough: Callable[[Event], str | None] | None = None
 
 
 def _with_source_lines(outcome: Outcome, console: Console, how: _How) -> Outcome:
@@ -420,6 +425,8 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, how: _How)
         progress.event(event)
         if watcher is not None:
             watcher.observe(event)
+        if how.enough is not None and (reason := how.enough(event)):
+            interrupts.stop_early(reason)
 
     stalls = StallDetector(interrupts.give_up)
     new_loop = places.loop_factory(scenario.place)

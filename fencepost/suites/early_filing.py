@@ -15,6 +15,7 @@ from pathlib import Path
 from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.replayed import Replayed
+from fencepost.locktest.checkpoints import Filed
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.result_entry import Entry
@@ -35,11 +36,13 @@ class EarlyFiling:
         now = datetime.now(UTC).strftime(storage.TIME_FORMAT)
         return storage.update(self.findings, entries, now, self.suite, provisional=True, replays=self.replays)
 
-    def __call__(self, checkpoint: Outcome) -> set[str]:
-        """File the bugs of a running test. Return the bug IDs whose findings have a story. Raises OSError."""
+    def __call__(self, checkpoint: Outcome) -> Filed:
+        """File the bugs of a running test, and return their findings. Raises OSError."""
         entry = entry_of(checkpoint.folder.scenario, checkpoint, 0.0)
         with tempfile.TemporaryDirectory(dir=checkpoint.folder.path, prefix=".filing-") as scratch:
             update = self.file(lock_test_failures.split(entry, Path(scratch)))
         reproduced = {name for name, replay in self.replays.items() if replay.reproduced} - update.news.keys()
         told = {name for name in reproduced if has_story(RunFolder(self.findings / name))}
-        return {shown.bug_id for of_run in update.shown.values() for shown in of_run if shown.finding in told}
+        names = {shown.bug_id: shown.finding for of_run in update.shown.values() for shown in of_run}
+        directories = {bug: self.findings / name for bug, name in names.items()}
+        return Filed({bug for bug, name in names.items() if name in told}, directories)

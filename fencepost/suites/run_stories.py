@@ -15,7 +15,7 @@ from fencepost.findings.example import has_story
 from fencepost.findings.finding import State
 from fencepost.findings.sightings import STORIES, Sighting
 from fencepost.findings.violations import Violation
-from fencepost.replays.reduction import stored
+from fencepost.replays.reduction import failed_drafts, stored
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
@@ -31,6 +31,8 @@ class _Bug(NamedTuple):
     scenario: Scenario
     run: RunFolder
     violation: Violation
+    finding: Path
+    is_new: bool
 
 
 @dataclass
@@ -46,13 +48,14 @@ class RunStories:
 
     @property
     def needed_s(self) -> float:
-        return stored.BUDGET_S * len(self._bugs) + sum(self._trials_s.values())
+        return stored.BUDGET_S * sum(bug.is_new for bug in self._bugs.values()) + sum(self._trials_s.values())
 
     def note(self, planned: SuiteEntry, entry: Entry, filed: storage.Update, findings: Path) -> None:
-        """Remember the new bugs of a run that has just been filed."""
+        """Remember the new bugs of a run that has just been filed, and those whose reduction can be continued."""
         shown = (filed.known[violation.finding] for of_run in filed.shown.values() for violation in of_run)
-        new = [bug for bug in shown if bug.state is State.NEW and not has_story(RunFolder(findings / bug.id))]
-        if not new or entry.folder is None:
+        due = (bug for bug in shown if bug.state is State.NEW or (findings / bug.id / failed_drafts.FILE).exists())
+        untold = [bug for bug in due if not has_story(RunFolder(findings / bug.id))]
+        if not untold or entry.folder is None:
             return
         try:
             scenario = planned.load()
@@ -61,13 +64,15 @@ class RunStories:
         if not needs_story(scenario):
             if places.loop_factory(scenario.place) is None:
                 run_s = CASE_S * scenario.nodes if scenario.test else entry.seconds
-                self._trials_s |= {finding.id: SAMPLE * run_s for finding in new}
+                self._trials_s |= {finding.id: SAMPLE * run_s for finding in untold if finding.state is State.NEW}
             return
         run = RunFolder(entry.folder)
         for violation in Sighting(0, entry, run).violations():
-            for finding in new:
+            for finding in untold:
                 if finding.id_of(violation.signature) and not violation.repeat:
-                    self._bugs.setdefault(finding.id, _Bug(scenario, run, violation))
+                    self._bugs.setdefault(
+                        finding.id, _Bug(scenario, run, violation, findings / finding.id, finding.state is State.NEW)
+                    )
 
     def added_to(self, entries: Sequence[Entry], left_s: float) -> Iterator[Entry]:
         """Yield the entries, each with the stories that could be found for its bugs within `left_s` seconds."""
@@ -87,7 +92,8 @@ class RunStories:
         base = replace(bug.scenario, name=f"story.{signature.id}")
         until = min(until, time.monotonic() + stored.BUDGET_S)
         violation = finding_of(bug.violation.evidence, signature.claim)
-        reduction = stored.Reduction(base, violation, until, lambda line: self.say(f"  {line}"))
+        failed = failed_drafts.FailedDrafts(bug.finding)
+        reduction = stored.Reduction(base, violation, until, lambda line: self.say(f"  {line}"), failed)
         example = None
         try:
             with reduction.guarded():

@@ -322,11 +322,12 @@ class Plan:
         copies: int = 1,
         order: Sequence[str] = (),
         pace: Pace | None = None,
+        earlier: Sequence[Round] = (),
     ) -> Case:
         """Return the case that repeats a failure on a fresh cluster, whose nodes start with these `roles`.
 
         It has one lock state on `copies` keys, or all states if `placement` is None. A fresh cluster may elect any
-        leader, so each node gets its turn, in this `order`.
+        leader, so each node gets its turn, in this `order`. The `earlier` rounds of other cases come first.
         """
         fault = self._fault(planned, pace)
         placements = self._placements(fault)
@@ -342,6 +343,12 @@ class Plan:
             aims = [self.aim(node, {}) for node in order or self.nodes]
             who = "each node in turn"
         script = ClusterScript(self._lock(fault, pace), self.base, self.timing(fault, pace))
+        for round in earlier:
+            script.timing = self.timing(round.fault, pace)
+            # A role that an election gave its target does not hold on another cluster.
+            aim = round.aim._replace(follows=False, leader=None)
+            script.add_round(round.fault, aim, self._placements(round.fault))
+        script.timing = self.timing(fault, pace)
         for aim in aims:
             script.add_round(fault, aim, placements)
         state = "locks are in use" if placement is None else placement.state.title

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from fencepost.locktest.clusters import faults, worker
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.clusters.faults import ClusterFault
+from fencepost.locktest.clusters.rounds import Round
 from fencepost.locktest.running.case_executor import Ending
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
@@ -29,6 +30,8 @@ class Cluster:
     #: The cases with a fault that it has had, and the nodes that those took away, the latest last.
     used: list[str] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
+    #: The rounds of all its cases, with or without a fault.
+    rounds: list[Round] = field(default_factory=list)
 
     def lost_at(self, node: str | None) -> int:
         return max((place for place, one in enumerate(self.lost) if one == node), default=-1)

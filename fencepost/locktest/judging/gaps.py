@@ -166,5 +166,7 @@ def _used_cluster_notes(log: RunLog) -> Iterator[str]:
         if any(confirmation.confirming_run(log, cause) for cause in run.causes):
             continue
         was_rerun = any(confirmation.was_rerun(log, cause) for cause in run.causes)
+        if not was_rerun and all(confirmation.is_confirmed(log, cause) for cause in run.causes):
+            continue  # its entry names the earlier cases, unless a story has shown the bug without them
         outcome = "has not recurred" if was_rerun else "was not rerun"
         yield f"{run.name} {outcome} on a fresh cluster, and may need these first: {', '.join(run.earlier)}"

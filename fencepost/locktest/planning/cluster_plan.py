@@ -316,8 +316,9 @@ class ClusterPlan:
         if planned.fault.untargeted and not run.causes and (reason := disk_follow_ups.off_disk(run.attempt)):
             self._skip_disks(reason)
         self._add(self._disks.cases(self._pending()))
-        if run.causes and not planned.fault.untargeted:
-            again = replay(self._plan, planned, built, self._fresh_roles, self._pace)
+        earlier = cluster.rounds[:-1] if run.earlier else []
+        if run.causes and (earlier or not planned.fault.untargeted):
+            again = replay(self._plan, planned, built, self._fresh_roles, self._pace, earlier)
             scenario = replace(again.scenario, name=planned.name, checks=built.case.scenario.checks)
             case_directories.replace_repro(scenario, again.title, run.attempt.outcome.folder)
         reruns = confirmations(self._plan, planned, built, run, self._fresh_roles, self._pace)
@@ -402,6 +403,7 @@ class ClusterPlan:
         attempt = self._disks.judged(built, await self._executor.run(case, cluster.worker.record))
         earlier = tuple(cluster.used)
         round = built.script.rounds[0]
+        cluster.rounds.append(round)
         if fault is not faults.NONE:
             cluster.used.append(planned.name)
         cluster.skewed |= fault.shifts_clock

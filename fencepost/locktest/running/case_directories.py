@@ -50,12 +50,12 @@ def replace_repro(scenario: Scenario, title: str, folder: RunFolder) -> None:
     write_text(folder.repro, f"# {title}\n{dump_repro(scenario)}")
 
 
-def write_reports(outcome: Outcome) -> None:
+def write_reports(outcome: Outcome, *, on_used_cluster: bool = False) -> None:
     """Write a case's `issue.md` and report. A missing file costs only those, not the test's verdict. Raises OSError."""
     results = outcome.to_dict()
     try:
         events = checker.read(outcome.folder.history).events
-        repro_file.describe_case(outcome, events)
+        repro_file.describe_case(outcome, events, on_used_cluster=on_used_cluster)
         bug_report.write(outcome.folder, results, events)
         analysis.write_report(outcome.folder.report, events, results, analysis.run_info(outcome))
     except (FileNotFoundError, HistoryError) as problem:

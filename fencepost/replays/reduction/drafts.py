@@ -1,130 +1,93 @@
-"""Cuts outlines out of a failing history, without running anything: the narrowest first."""
+"""Cuts outlines out of a failing history, without running anything.
+
+A trial that fails ends at once, and one that passes plays all its rounds. So the first draft is the one that is
+likeliest to fail: the key's own steps, every fault since the first of them, and the writes in between.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from checker import Finding, verdict
-from checker.claims import fencing
-from checker.claims.catalog import EXCLUSION
+from checker import Finding
 from checker.faults.traits import Topology, traits
-from checker.history import Operation
-from checker.lock.grant_intervals import calls_by_grant
-from checker.operations import LOST
-from checker.timeline import NANOSECONDS
 from fencepost.diagnosis.clusters.cluster import LEADER_LAG_S, Cluster
-from fencepost.diagnosis.clusters.incident import is_grant
 from fencepost.diagnosis.first_violations import shown_s
-from fencepost.replays.reduction.outline import Call, Election, Fault, Outline
+from fencepost.replays.reduction.background import WARM_UP_S, with_warm_up, with_writes
+from fencepost.replays.reduction.key_calls import key_calls
+from fencepost.replays.reduction.outline import UPKEEP, Election, Fault, Outline
+from fencepost.replays.reduction.retelling import leases_end
+from fencepost.scenario import Scenario
 from nemesis import kinds
-from nemesis.spec import CLIENT, FaultSpec
+from nemesis.spec import FaultSpec
 
-#: A longer story would be no easier to read than the original.
-CALLS_MAX, FAULTS_MAX = 12, 8
-_USES_GRANT = ("release", "renew", LOST, "write")
-#: The arguments of a call that mean the same in another run.
-_ARGUMENTS = ("lease_ms", "wait_ms", "abandon_ms", "data", "guarded", "shared")
+#: A key of the search lives through six changes of the topology, each with a restart or a second node.
+FAULTS_MAX = 12
+#: The faults before the key's first call that a later draft adds, and those that a bug without a key starts with.
+EARLIER_FAULTS = 4
 
 #: The options of each fault, by its ID in the history.
 Options = Mapping[str, Mapping[str, Any]]
 
 
-def drafts(
-    finding: Finding, cluster: Cluster, nodes: tuple[str, ...], options: Options, *, by_chance: bool
-) -> list[Outline]:
-    """Return the outlines to try in turn, until one shows the violation again.
-
-    A violation that a random workload met `by_chance` is more likely to be a race than one that a script provoked.
-    """
-    calls = _calls(finding, cluster)
+def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options) -> dict[str, Outline]:
+    """Return the outlines to try in turn, by name, until one shows the violation again. Some may be equal."""
+    nodes = base.node_names()
+    calls = key_calls(finding, cluster)
     cited = [call for call in calls if call.is_cited]
-    end_s = max((call.end_s for call in cited), default=shown_s(finding))
+    end_s = calls[-1].end_s if calls else shown_s(finding)
     faults = _faults(cluster, nodes, options, {call.client for call in cited}, end_s)
-    whole = Outline(nodes, calls, faults, _elections(cluster, end_s), paced=True)
+    whole = Outline(nodes, calls, faults, _elections(cluster, end_s))
 
-    start_s = min((call.start_s for call in cited), default=faults[-1].start_s if faults else 0)
-    recent = [fault for fault in faults if fault.end_s >= start_s]
-    # The fault that loses a write follows it closely, and the one that exposes the loss comes last.
-    middle = recent[FAULTS_MAX // 2 : -FAULTS_MAX // 2]
-    narrow = whole.without([fault for fault in faults if fault not in recent or fault in middle])
-    wide = whole.without(faults[:-FAULTS_MAX])
-    quick = replace(narrow.only_cited(), paced=False)
-    race = narrow if narrow.faults else whole.without(faults[:-1])
-    forced = list(quick.with_leader_cut_off_first())
-    found = [*forced, quick, narrow] if by_chance else [quick, narrow, *forced]
-    found += replace(narrow, paced=False), wide, _under_load(race), _under_load(wide)
-    return list(dict.fromkeys(outline for outline in found if outline.calls or outline.faults or outline.under_load))
+    def with_only(kept: Sequence[Fault], outline: Outline) -> Outline:
+        """Return the outline with only these faults, and with the writes around them."""
+        steps_end_s = end_s if calls else min(end_s, max((fault.end_s for fault in kept), default=0))
+        others = [fault for fault in faults if fault not in kept]
+        return with_writes(outline, cluster, kept, steps_end_s).without(others)
+
+    start_s = min((call.start_s for call in cited), default=math.inf)
+    touching = _at_most([fault for fault in faults if fault.end_s >= start_s])
+    if not calls:
+        touching = _last_chain(faults)
+    earlier = [fault for fault in faults if fault.end_s < start_s and fault not in touching][-EARLIER_FAULTS:]
+    own = with_only(touching, whole.only_own_steps())
+    paced = replace(with_only(touching, whole), writes=(), paced=True)
+    wide = with_only([*earlier, *touching], whole)
+
+    lease_ms = max(base.workload.lease_ms, 2000 * WARM_UP_S if leases_end(base) else 0)
+    # A call that has stopped working had been in use, if only in the cluster's earlier cases.
+    broken = [action for action in UPKEEP if action == finding.data.get("call")]
+    found = {"own steps": with_warm_up(own, broken, lease_ms)}
+    for forced in own.only_cited().with_leader_cut_off_first():
+        found["leader cut off first"] = forced
+    found["original pauses"] = paced
+    found["used cluster"] = with_warm_up(wide, [action for action in UPKEEP if action in base.workload.asks], lease_ms)
+    found["no pauses"] = replace(paced, paced=False)
+    found["load"] = _under_load(paced if touching else whole.without(faults[:-1]))
+    found["load and earlier faults"] = _under_load(wide)
+    return {name: draft for name, draft in found.items() if draft.calls or draft.faults or draft.under_load}
+
+
+def _at_most(faults: list[Fault]) -> list[Fault]:
+    """Return `FAULTS_MAX` of the faults. The one that loses a write follows it closely, and the last exposes that."""
+    middle = faults[FAULTS_MAX // 2 : -FAULTS_MAX // 2]
+    return [fault for fault in faults if fault not in middle]
+
+
+def _last_chain(faults: Sequence[Fault]) -> list[Fault]:
+    """Return the last faults between which the cluster was never whole."""
+    chain: list[Fault] = []
+    for fault in faults:
+        if all(other.end_s < fault.start_s for other in chain):
+            chain = []
+        chain.append(fault)
+    return chain[-EARLIER_FAULTS:]
 
 
 def _under_load(outline: Outline) -> Outline:
-    of_clients = [fault for fault in outline.faults if all(map(CLIENT.fullmatch, fault.targets))]
-    return replace(outline.without(of_clients), calls=(), under_load=True)
-
-
-def _calls(finding: Finding, cluster: Cluster) -> tuple[Call, ...]:
-    """Return the calls that a violation rests on, and the latest others on their keys."""
-    cited = _cited(finding, cluster)
-    if not cited:
-        return ()
-    last = cited[-1]
-    keys = dict.fromkeys(call.key for call in cited)
-    on_keys = [call for key in keys for call in cluster.history.by_key[key] if call.index <= last.end]
-    on_keys = sorted((call for call in on_keys if call.invoke.time <= last.last_time), key=_end)
-    grants = {call.index: call.index for call in on_keys if is_grant(call)}
-    for key in keys:
-        uses = calls_by_grant(cluster.history.by_key[key], _USES_GRANT)
-        grants |= {use.index: grant for grant, own in uses.items() for use in own}
-
-    def with_their_grants(chosen: Iterable[Operation]) -> set[int]:
-        indexes = {call.index for call in chosen}
-        used = {grants[index] for index in indexes if index in grants}
-        ends = (call for call in on_keys if call.f == "release" and call.last_time < last.last_time)
-        # Of several releases of one grant, the first that succeeded has ended it.
-        ordered = sorted(ends, key=lambda call: (call.outcome == "ok", -call.last_time))
-        releases = {grants.get(call.index): call.index for call in ordered}
-        return indexes | used | {releases[grant] for grant in used if grant in releases}
-
-    needed = with_their_grants(cited)
-    writes = [call for call in on_keys if call.outcome != "fail" and call.last_time < last.last_time]
-    kept = needed | with_their_grants(writes[-CALLS_MAX // 2 :])
-    return tuple(
-        _call(call, cluster, grants.get(call.index), is_cited=call.index in needed)
-        for call in on_keys
-        if call.index in kept and (call.f not in _USES_GRANT or call.index in grants)
-    )
-
-
-def _cited(finding: Finding, cluster: Cluster) -> list[Operation]:
-    indexes = {call.index for call in finding.operations}
-    cited = sorted((call for call in cluster.history.operations if call.index in indexes), key=_end)
-    granted = list(filter(is_grant, cited))
-    if finding.claim in (*EXCLUSION, fencing.CLAIM) and len(granted) > 1:  # later calls only show how long it lasted
-        cited = cited[: cited.index(granted[-1]) + 1]
-    return cited[-CALLS_MAX:]
-
-
-def _end(call: Operation) -> tuple[int, int]:
-    return call.last_time, call.index
-
-
-def _call(call: Operation, cluster: Cluster, grant: int | None, *, is_cited: bool) -> Call:
-    value = {name: call.value[name] for name in _ARGUMENTS if name in call.value}
-    if call.outcome == "ok":
-        value.pop("abandon_ms", None)  # the reply came first
-    return Call(
-        call.invoke.time / NANOSECONDS,
-        call.last_time / NANOSECONDS,
-        cluster.timeline.client(call.process),
-        None if cluster.roams else call.node,
-        call.f,
-        call.key,
-        tuple(value.items()),
-        grant,
-        is_cited,
-    )
+    return replace(outline.sparing_clients(), calls=(), writes=(), paced=True, under_load=True)
 
 
 def _faults(
@@ -135,29 +98,15 @@ def _faults(
     for fault in cluster.timeline.faults:
         if fault.start_s > end_s or fault.kind not in kinds.KINDS or not fault.took_effect:
             continue
-        spec = _spec(fault, nodes, {**cluster.timeline.details.get(fault.id, {}), **options.get(fault.id, {})}, clients)
-        if not (spec.target or spec.cuts):
-            continue
+        given = {**cluster.timeline.details.get(fault.id, {}), **options.get(fault.id, {})}
+        spec = FaultSpec(fault.kind, options=tuple(_options(fault.kind, given)))
+        spec = replace(spec, cuts=fault.cuts) if fault.cuts else replace(spec, target=fault.targets)
         verified_s = cluster.seconds(cluster.in_effect_from(fault))
         # A node that still answered was not down yet, whereas a cut-off one may answer at any time.
         start_s = verified_s if traits(fault.kind).topology is Topology.DOWN else fault.start_s
-        faults.append(Fault(spec, start_s, verified_s, fault.healing_s or math.inf))
-    return tuple(faults)
-
-
-def _spec(fault: verdict.Fault, nodes: tuple[str, ...], given: Mapping[str, Any], clients: set[int]) -> FaultSpec:
-    def takes_part(name: str) -> bool:
-        client = CLIENT.fullmatch(name)
-        return client is None or int(client[1]) in clients
-
-    spec = FaultSpec(fault.kind, options=tuple(_options(fault.kind, given)))
-    if not fault.cuts:
-        return replace(spec, target=tuple(filter(takes_part, fault.targets)))
-    cuts = tuple(link for link in fault.cuts if all(map(takes_part, link)))
-    for node in nodes:
-        if set(cuts) == {link for other in nodes if other != node for link in ((node, other), (other, node))}:
-            return replace(spec, target=(node,))
-    return replace(spec, cuts=cuts)
+        end_of_fault_s = max(verified_s, fault.healing_s or math.inf)
+        faults.append(Fault(spec, start_s, verified_s, end_of_fault_s).among(nodes, clients))
+    return tuple(fault for fault in faults if fault.targets)
 
 
 def _options(kind: str, given: Mapping[str, Any]) -> Iterator[tuple[str, kinds.Value]]:

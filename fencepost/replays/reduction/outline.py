@@ -5,13 +5,15 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
-from itertools import product
+from itertools import combinations, permutations, product
 from typing import Any
 
 from checker.faults.traits import Effect, traits
+from checker.operations import LOST
 from cluster.plurals import counted
 from nemesis import kinds
-from nemesis.spec import FaultSpec
+from nemesis.partition_shapes import isolate
+from nemesis.spec import CLIENT, FaultSpec
 
 #: The next milder fault. If that shows the bug too, what only the harsher one does is innocent.
 WEAKER = {
@@ -24,6 +26,14 @@ WEAKER = {
 }
 #: A leader has sent a write to the others this long after its reply, unless it never does.
 RACE_S = 2.0
+#: The calls with which a holder keeps or checks its grant.
+UPKEEP = ("renew", LOST)
+#: Each turn is two writes, so this many make a service that is configured for tests take a snapshot.
+TURNS_MAX = 120
+
+
+def just_after(time_s: float) -> float:
+    return math.nextafter(time_s, math.inf)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +50,29 @@ class Call:
     grant: int | None = None
     #: Whether the violation rests on it. The other calls only surround it.
     is_cited: bool = True
+    is_answered: bool = True
+    #: Whether it stands for a series of renewals or checks, from `start_s` to `end_s`.
+    repeats: bool = False
+    #: Of the decisive call: when its key was last refused.
+    refused_s: float = -math.inf
+
+    @property
+    def lease_s(self) -> float:
+        return float(dict(self.value).get("lease_ms", 0)) / 1000
 
     @property
     def is_grant(self) -> bool:
         return self.do == "acquire" and self.grant is not None
+
+
+@dataclass(frozen=True, slots=True)
+class Writes:
+    """Turns on other keys. If they are not answered, they went to a leader that was cut off."""
+
+    time_s: float
+    node: str | None
+    turns: int = 1
+    is_answered: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +90,38 @@ class Fault:
         if isinstance(self.spec.target, tuple):
             return self.spec.target
         return tuple(dict.fromkeys(end for link in self.spec.cuts or () for end in link))
+
+    @property
+    def victims(self) -> tuple[str, ...]:
+        """The nodes that it takes away. Of a partition, these are the fewest without which no link is cut."""
+        nodes = tuple(name for name in self.targets if not CLIENT.fullmatch(name))
+        links = [set(link) for link in self.spec.cuts or () if set(link) <= set(nodes)]
+        for size in range(1, len(nodes)) if links else ():
+            groups = [group for group in combinations(nodes, size) if all(link & set(group) for link in links)]
+            if groups:  # either end of a single link may be the one that is left out
+                return tuple(dict.fromkeys(node for group in groups for node in group))
+        return nodes
+
+    def cuts_off(self, node: str | None) -> bool:
+        return self.spec.fault == kinds.PARTITION and node in self.victims
+
+    def among(self, nodes: tuple[str, ...], clients: Collection[int]) -> Fault:
+        """Return the fault without its part on other clients. If it then isolates some nodes, they are its target."""
+
+        def takes_part(name: str) -> bool:
+            client = CLIENT.fullmatch(name)
+            return client is None or int(client[1]) in clients
+
+        if self.spec.cuts is None:
+            return replace(self, spec=replace(self.spec, target=tuple(filter(takes_part, self.targets))))
+        cuts = tuple(link for link in self.spec.cuts if all(map(takes_part, link)))
+        if self.spec.fault != kinds.PARTITION and set(cuts) == set(permutations(nodes, 2)):
+            return replace(self, spec=replace(self.spec, cuts=None, target=nodes))
+        # Any other fault of links would also hit those between its targets.
+        group = self.victims if self.spec.fault == kinds.PARTITION else self.victims[:1]
+        if cuts and set(cuts) == {(link.source, link.target) for link in isolate(nodes, group)}:
+            return replace(self, spec=replace(self.spec, cuts=None, target=group))
+        return replace(self, spec=replace(self.spec, cuts=cuts))
 
     @property
     def may_depose(self) -> bool:
@@ -99,22 +160,59 @@ class Outline:
     elections: tuple[Election, ...]
     paced: bool = False
     under_load: bool = False
+    writes: tuple[Writes, ...] = ()
 
     @property
     def summary(self) -> str:
         faults = counted(len(self.faults), "fault") if self.faults else "no fault"
         if self.under_load:
             return f"{faults} under load"
-        return f"{counted(len(self.calls), 'call')} and {faults}" + (", with the original pauses" if self.paced else "")
+        parts = [f"{counted(len(self.calls), 'call')} and {faults}" if self.calls else faults]
+        if self.writes:
+            parts.append("among other writes")
+        if self.paced:
+            parts.append("with the original pauses")
+        return ", ".join(parts)
+
+    @property
+    def decisive(self) -> Call | None:
+        """The call that went wrong; None if the load or the final phase shows the bug."""
+        return self.calls[-1] if self.calls and self.calls[-1].is_cited else None
+
+    @property
+    def start_s(self) -> float:
+        starts_s = [call.start_s for call in self.calls] + [fault.start_s for fault in self.faults]
+        return min(starts_s + [writes.time_s for writes in self.writes], default=0)
 
     @property
     def seconds(self) -> float:
         """About how long it takes: the time that it spanned in its run, or 0 if nothing in it waits."""
         times_s = [time_s for fault in self.faults for time_s in (fault.start_s, fault.end_s) if math.isfinite(time_s)]
-        if times_s or self.paced:
+        if times_s or self.paced or self.outlasts_lease or any(call.repeats for call in self.calls):
             times_s += (call.end_s for call in self.calls)
         times_s += (election.time_s for election in self.elections[1:])
         return max(times_s, default=0) - min(times_s, default=0)
+
+    @property
+    def outlasts_lease(self) -> bool:
+        """Whether a lease would have ended before the decisive call, so that it matters how long the faults last."""
+        last = self.decisive
+        grants = self.unreleased(last.end_s) if last else ()
+        return any(last and grant.key == last.key and grant.start_s + grant.lease_s <= last.end_s for grant in grants)
+
+    def unreleased(self, before_s: float = math.inf) -> list[Call]:
+        """Return the grants that no call has released by a time."""
+        calls = [call for call in self.calls if call.end_s < before_s]
+        released = {call.grant for call in calls if call.do == "release"}
+        return [call for call in calls if call.is_grant and call.grant not in released]
+
+    def predecessors(self, grant: Call) -> list[Call]:
+        """Return the unreleased grants of a key before this one."""
+        return [other for other in self.unreleased(grant.end_s) if other.key == grant.key and grant.is_grant]
+
+    def outlived_by(self, grant: Call) -> list[Call]:
+        """Return the predecessors whose leases had ended before a grant, unless they were renewed."""
+        return [other for other in self.predecessors(grant) if other.start_s + other.lease_s <= grant.end_s]
 
     def leader_at(self, time_s: float) -> str | None:
         return next((election.node for election in reversed(self.elections) if election.time_s <= time_s), None)
@@ -122,7 +220,7 @@ class Outline:
     def disturbed_at(self, time_s: float) -> set[str]:
         """Return the nodes that may rightly not serve at a time: all, if the faults spare no majority."""
         active = (fault for fault in self.faults if fault.may_depose and fault.lasts_at(time_s))
-        nodes = {node for fault in active for node in fault.targets}.intersection(self.nodes)
+        nodes = {node for fault in active for node in fault.victims}.intersection(self.nodes)
         return set(self.nodes) if 2 * len(nodes) >= len(self.nodes) else nodes
 
     def deposing(self, election: Election) -> list[Fault]:
@@ -135,7 +233,7 @@ class Outline:
         if fault.spec.fault == kinds.TRANSFER:
             return True
         return fault.may_depose and (
-            leader in fault.targets or len(self.disturbed_at(fault.start_s)) == len(self.nodes)
+            leader in fault.victims or len(self.disturbed_at(fault.start_s)) == len(self.nodes)
         )
 
     def without(self, faults: Collection[Fault]) -> Outline:
@@ -161,7 +259,12 @@ class Outline:
         )
         faults = (fault.renamed(swap) if fault.start_s >= new.time_s else fault for fault in self.faults)
         later = (replace(won, node=swap.get(won.node, won.node)) for won in self.elections[position + 1 :])
-        return replace(self, calls=tuple(calls), faults=tuple(faults), elections=(*self.elections[:position], *later))
+        writes = (
+            replace(some, node=swap[some.node]) if some.time_s >= new.time_s and some.node in swap else some
+            for some in self.writes
+        )
+        elections = *self.elections[:position], *later
+        return replace(self, calls=tuple(calls), faults=tuple(faults), elections=elections, writes=tuple(writes))
 
     def with_spec(self, fault: Fault, spec: FaultSpec) -> Outline:
         changed = (replace(other, spec=spec) if other is fault else other for other in self.faults)
@@ -170,21 +273,36 @@ class Outline:
     def only_cited(self) -> Outline:
         return replace(self, calls=tuple(call for call in self.calls if call.is_cited))
 
+    def only_own_steps(self) -> Outline:
+        """Return the outline with the cited calls, and with the renewals and checks of their grants."""
+        grants = {call.grant for call in self.calls if call.is_cited} - {None}
+        own = (call for call in self.calls if call.is_cited or (call.do in UPKEEP and call.grant in grants))
+        return replace(self, calls=tuple(own))
+
+    def sparing_clients(self) -> Outline:
+        """Return the outline with only the faults of nodes, and of the links between nodes."""
+        faults = (fault.among(self.nodes, ()) for fault in self.faults)
+        return replace(self, faults=tuple(fault for fault in faults if fault.targets)).without(())
+
     def with_leader_cut_off_first(self) -> Iterator[Outline]:
         """Yield an outline that wins a race with replication every time, if the leader failed near a call.
 
         A crash must hit the moment between the leader's reply and its message to the others. A partition that begins
         before the call holds that moment open.
         """
-        for fault, call in product(self.faults, self.calls[:-1]):
-            leader = self.leader_at(call.end_s) or fault.targets[0]
-            if fault.may_depose and leader in fault.targets and fault.start_s - RACE_S < call.end_s < fault.end_s:
+        single = [call for call in self.calls[:-1] if not call.repeats]
+        for fault, call in product(self.faults, single):
+            victims = [node for node in fault.victims if node in self.nodes]
+            if not (victims and fault.may_depose):
+                continue
+            leader = self.leader_at(call.end_s) or victims[0]
+            if leader in victims and fault.start_s - RACE_S < call.end_s < fault.end_s:
                 yield self._cut_off(leader, math.nextafter(call.end_s, -math.inf), max(call.end_s, fault.start_s))
                 return
 
     def _cut_off(self, leader: str, start_s: float, replaced_s: float) -> Outline:
         successor = next(node for node in self.nodes if node != leader)
-        *calls, last = self.calls
+        *calls, last = (call for call in self.calls if not call.repeats)
         if own := [call for call in calls if call.is_grant and call.grant == last.grant]:
             # The holder may not reach the new leader, so a rival shows that its grant is lost.
             rival = 1 + max(call.client for call in calls)
@@ -192,5 +310,5 @@ class Outline:
         sides = {call: leader if call.end_s <= replaced_s else successor for call in (*calls, last)}
         moved = tuple(replace(call, node=call.node and node) for call, node in sides.items())
         cut = Fault(FaultSpec(kinds.PARTITION, (leader,)), start_s, replaced_s)
-        elections = Election(-math.inf, leader), Election(math.nextafter(replaced_s, math.inf), successor)
+        elections = Election(-math.inf, leader), Election(just_after(replaced_s), successor)
         return Outline(self.nodes, moved, (cut,), elections if self.elections else ())

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import shutil
+import statistics
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 
 import checker
@@ -23,12 +24,13 @@ from fencepost.diagnosis.clusters import Experiment, diagnose
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.exits import UserError
 from fencepost.replays.driver import try_once
-from fencepost.replays.reduction import reducer
+from fencepost.replays.reduction import reducer, trial_end
 from fencepost.replays.reduction.drafts import Options, drafts
+from fencepost.replays.reduction.failed_drafts import FailedDrafts
 from fencepost.replays.reduction.outline import Outline
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance, Story
 from fencepost.replays.reduction.retelling import retold
-from fencepost.replays.trial import Shown
+from fencepost.replays.trial import Shown, Trial, judge
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import SIGNALS, terminable
@@ -56,6 +58,12 @@ class Reduced:
     size: str
     #: Such as "3 of 3 runs".
     rate: str
+    is_reliable: bool = True
+
+    @property
+    def doubt(self) -> str:
+        """What must follow `rate` in a sentence."""
+        return "" if self.is_reliable else ", too few to call it reliable"
 
     @property
     def experiment(self) -> Experiment:
@@ -97,10 +105,20 @@ class Reduction:
     """The reduction of one violation, on the cluster of `scenario`. It ends by `until`, on `time.monotonic`.
 
     `signal` names the signal that ended it, if any. It keeps what it had found by then. `error` describes the
-    exception that ended it within `guarded`.
+    exception that ended it within `guarded`. It skips the drafts that have `failed` before, and adds its own there.
     """
 
-    def __init__(self, scenario: Scenario, finding: Finding, until: float, say: Callable[[str], object]) -> None:
+    def __init__(
+        self,
+        scenario: Scenario,
+        finding: Finding,
+        until: float,
+        say: Callable[[str], object],
+        failed: FailedDrafts | None = None,
+    ) -> None:
+        self._failed = failed or FailedDrafts()
+        self._drafts: dict[str, Outline] = {}
+        self._store = Path()
         self._base = scenario
         self._finding = finding
         self._diagnosis: str | None = None
@@ -133,15 +151,41 @@ class Reduction:
         diagnosis = diagnose(self._finding, cluster.history, cluster.promises)
         self._diagnosis = diagnosis.name if diagnosis and is_safety(self._finding.claim) else None
         options = _options(original, cluster, self._base)
-        is_chance = self._base.workload.steps is None
-        outlines = drafts(self._finding, cluster, self._base.node_names(), options, by_chance=is_chance)
+        self._drafts = drafts(self._finding, cluster, self._base, options)
+        outlines = [draft for name, draft in self._drafts.items() if not self._failed.has(name, draft)]
+        if skipped := len(self._drafts) - len(outlines):
+            self._say(f"skipping {skipped} of {len(self._drafts)} drafts, which an earlier suite run has tried")
         scratch.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix=".trials-", dir=scratch, ignore_cleanup_errors=True) as trials:
-            found = reducer.reduce(outlines, partial(self._perform, Path(trials)))
+            self._store = Path(trials)
+            economy = reducer.Economy(self._has_time_for, self._give_up, self._needs_experiment)
+            found = reducer.reduce(outlines, self._perform, economy)
             # A busy machine can cause any symptom once.
             if found is None or (found.seen < 2 and not proves_itself(self._finding.claim)):
                 return None
             return self._stored(found, RunFolder(target()))
+
+    def _has_time_for(self, runs: int) -> bool:
+        return time.monotonic() + runs * statistics.fmean(self._durations_s or [0]) < self._until
+
+    def _give_up(self, draft: Outline) -> None:
+        for name in self._drafts:
+            if self._drafts[name] == draft:
+                self._failed.add(name, draft)
+
+    def _needs_experiment(self, story: Story[Outcome]) -> bool:
+        outcome, finding = self._example(story)
+        history, promises = checker.read(outcome.folder.history), StoredRun(outcome.folder).drawing_options.promises
+        needs = tuple(fault.spec.fault for fault in story.outline.faults)
+        at_best = Experiment(needs, tuple(kind for kind, _ in reducer.weakened(story.outline)))
+        return diagnose(finding, history, promises, at_best) != diagnose(finding, history, promises, Experiment())
+
+    def _example(self, found: Story[Outcome]) -> tuple[Outcome, Finding]:
+        outcome = min(found.failures, key=lambda failure: failure.rounds).run
+        assert outcome is not None
+        finding = self._violation_in(outcome)
+        assert finding is not None
+        return outcome, finding
 
     def _violation_in(self, outcome: Outcome) -> Finding | None:
         """Return a run's violation of the bug's check, or else one with its diagnosis: chance decides which notices."""
@@ -149,20 +193,39 @@ class Reduction:
         alike = (entry.claim for entry in entries if entry.safety and entry.diagnosis == self._diagnosis)
         return next(filter(None, (violation(outcome.results, claim) for claim in (self._finding.claim, *alike))), None)
 
-    def _story(self, outline: Outline, rounds: int) -> Scenario:
-        return retold(outline, self._base, rounds, releases=is_safety(self._finding.claim))
+    def _is_shown_by_steps(self, outline: Outline) -> bool:
+        return outline.decisive is not None and is_safety(self._finding.claim)
 
-    def _perform(self, store: Path, outline: Outline, rounds: int, what: str) -> Performance[Outcome]:
+    def _story(self, outline: Outline, rounds: int) -> Scenario:
+        base = self._base
+        if self._is_shown_by_steps(outline):  # the other checks need the final phase
+            base = replace(base, checks=tuple(filter(proves_itself, base.checks)))
+        return retold(outline, base, rounds, releases=is_safety(self._finding.claim))
+
+    def _try(self, outline: Outline, rounds: int) -> Trial:
+        # Each run has its own seed, so that a story depends on no choice of roles, nor on a simulation's timing.
+        scenario = override(self._story(outline, rounds), seed=self.runs)
+        bug = Reproduces((self._finding.claim,))
+        end = None
+        if self._is_shown_by_steps(outline):
+            is_estimate = rounds == reducer.usual_rounds(outline)  # otherwise a race has been seen to need them
+            end = trial_end.TrialEnd(
+                reducer.rounds_min(outline), reducer.rounds_s(outline) if is_estimate else math.inf
+            )
+        trial = try_once(scenario, bug, self._store, until=self._until, enough=end)
+        if trial.outcome.enough == trial_end.REASON:  # it did not stop at a violation
+            return judge(replace(trial.outcome, enough=None), bug)
+        return trial
+
+    def _perform(self, outline: Outline, rounds: int, what: str) -> Performance[Outcome]:
         began_s = time.monotonic()
         if self.signal is not None or began_s + min(self._durations_s, default=0) >= self._until:
             raise OutOfTimeError
         try:
-            # Each run has its own seed, so that a story depends on no choice of roles, nor on a simulation's timing.
-            scenario = override(self._story(outline, rounds), seed=self.runs)
             with terminable(SIGNALS):  # a test only notes signals
-                trial = try_once(scenario, Reproduces((self._finding.claim,)), store, until=self._until)
+                trial = self._try(outline, rounds)
         except (ScenarioError, UserError) as problem:
-            logger.warning("the story (%s) cannot run: %s", what, problem)
+            self._say(f"{what}: cannot run ({problem})")
             return Performance(Shown.NO_VERDICT)
         except KeyboardInterrupt as interrupt:
             self.signal = str(interrupt) or "SIGINT"
@@ -173,17 +236,15 @@ class Reduction:
         if shown in (Shown.SAME_BUG, Shown.OTHER_BUG):
             shown = Shown.SAME_BUG if finding else Shown.OTHER_BUG
         if shown is not Shown.SAME_BUG and (self.signal is not None or time.monotonic() >= self._until):
+            if self.signal is None and self._durations_s[-1] > BUDGET_S / 2:  # it would use up every later night too
+                self._give_up(outline)
             raise OutOfTimeError
         reason = trial.others[0].diagnosis or trial.others[0].kind if trial.others else trial.reason
         self._say(f"{what}: {_RESULTS.get(shown) or f'{shown} ({reason})'}")
         return Performance(shown, _rounds(trial.outcome.folder, finding), trial.outcome)
 
     def _stored(self, found: Story[Outcome], folder: RunFolder) -> Reduced:
-        failing = (performance for performance in found.performances if performance.shown is Shown.SAME_BUG)
-        outcome = min(failing, key=lambda performance: performance.rounds).run
-        assert outcome is not None
-        finding = self._violation_in(outcome)
-        assert finding is not None
+        outcome, finding = self._example(found)
         outcome.folder.path.replace(folder.path)
         outcome = replace(outcome, folder=folder)
         write_json(folder.results, outcome.to_dict())
@@ -198,7 +259,9 @@ class Reduction:
             scenario = replace(scenario, seed=outcome.scenario.seed)
         repro_file.write(folder.repro, scenario)
         write_reports(outcome)
-        return Reduced(scenario, outcome, finding, found.outline.summary, f"{found.seen} of {runs} runs")
+        return Reduced(
+            scenario, outcome, finding, found.outline.summary, f"{found.seen} of {runs} runs", found.is_reliable
+        )
 
 
 def write_reports(run: Outcome) -> None:
@@ -224,5 +287,6 @@ def _rounds(folder: RunFolder, finding: Finding | None) -> int:
         events = checker.read(folder.history).events
         final = Timeline.of(events).final or len(events)
         calls = (call.index for call in (finding.operations if finding else ()) if call.index < final)
-        return max(1, len(story.rounds(events[: max(calls, default=final)])))
+        played = story.rounds(events[: max(calls, default=final)])
+        return max(1, sum(round.happened is not False for round in played))  # a run replaces the others
     return 1

@@ -48,8 +48,11 @@ def describe_run(outcome: Outcome, scenario: Scenario, events: Sequence[Event]) 
     bug_report.update_scenario(outcome.folder)
 
 
-def describe_case(outcome: Outcome, events: Sequence[Event]) -> None:
-    """Add its bug to the `repro.yaml` of a test's case, and its roles if a leader was seen. Raises OSError."""
+def describe_case(outcome: Outcome, events: Sequence[Event], *, on_used_cluster: bool = False) -> None:
+    """Add its bug to the `repro.yaml` of a test's case, and its roles if a leader was seen. Raises OSError.
+
+    The file of a case `on_used_cluster` has the earlier cases too, which the run's own script must not replace.
+    """
     file = outcome.folder.repro
     entries = bug_entry.read(outcome.folder.path)
     text = file.read_text("utf-8")
@@ -57,7 +60,7 @@ def describe_case(outcome: Outcome, events: Sequence[Event]) -> None:
         return
     bug = bug_of(entries[0])
     ran = outcome.scenario
-    scenario = with_roles(ran, events) if ran.workload.steps else ran
+    scenario = with_roles(ran, events) if ran.workload.steps and not on_used_cluster else ran
     title = text.partition("\n")[0].removeprefix("# ") if text.startswith("# ") else ""
     if scenario != ran or text.endswith(dump_repro(ran)):
         write(file, replace(scenario, reproduces=bug), title)

@@ -115,7 +115,8 @@ def test_an_earlier_period_of_the_cluster_counts_as_a_fault():
 
 @pytest.mark.usefixtures("tokens")
 @pytest.mark.parametrize(("moment", "entries"), [("during", 1), ("before", 2)])
-def test_one_fault_that_breaks_another_safety_check_in_its_rerun_is_one_entry(moment, entries):
+def test_one_fault_that_breaks_another_safety_check_in_its_rerun_is_one_entry(moment, entries, monkeypatch):
+    monkeypatch.setattr("fencepost.replays.reduction.stored.applies_to", lambda _: False)  # a story needs no rerun
     repeated_token = turn_with_token(0, 50) + turn_with_token(1, 50)
     stories = {"cluster.split.leader": Story(**{moment: repeated_token}), "*.alone": Story(during=TWO_HOLDERS)}
     done = on_cluster(stories, ("cluster.split.leader",), tokens="per-key")

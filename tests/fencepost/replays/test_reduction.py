@@ -3,19 +3,22 @@
 import math
 from dataclasses import replace
 from itertools import cycle
+from unittest import mock
 
 import pytest
 from rich.console import Console
 
+import checker
 from checker.story import rounds
 from fencepost.commands.shrink import shrink
 from fencepost.exits import Finished
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.replays import Shown
-from fencepost.replays.reduction import reducer, stored
+from fencepost.replays.reduction import failed_drafts, reducer, stored
 from fencepost.replays.reduction.outline import Call, Election, Fault, Outline
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance
 from fencepost.replays.reduction.retelling import retold
+from fencepost.replays.reduction.trial_end import TrialEnd
 from fencepost.report import bug_entry
 from fencepost.runs import runner
 from fencepost.scenario import load, override
@@ -103,9 +106,50 @@ def test_a_lucky_draft_leaves_the_time_to_a_reliable_one(lucky_round, runs):
     assert (story.outline.paced, story.seen, made.count(lucky)) == (True, 3, runs)
 
 
-def test_a_story_that_missed_once_is_kept_if_none_is_better():
-    luck = cycle([Shown.SAME_BUG, Shown.NOTHING, Shown.SAME_BUG])
-    assert reducer.reduce([OUTLINE.without(OUTLINE.faults)], lambda *_: Performance(next(luck), 1)).seen == 2
+@pytest.mark.parametrize(
+    ("rounds", "expected"),
+    [
+        ("111", (3, 3, True)),
+        ("1121111111", (10, 10, True)),
+        ("5550555555", (9, 10, True)),
+        ("1011111111", (9, 10, True)),
+        ("55500", (3, 5, False)),
+        ("555", (3, 3, False)),
+    ],
+)
+def test_a_story_that_depends_on_chance_is_reliable_only_at_nine_of_ten(rounds, expected):
+    """Each digit is the round in which a cluster fails, or 0. After the last, the time is up."""
+    left = list(map(int, rounds))
+
+    def perform(*_):
+        if not left:
+            raise OutOfTimeError
+        return Performance(Shown.SAME_BUG if left[0] else Shown.NOTHING, left.pop(0) or 100)
+
+    story = reducer.reduce([OUTLINE.without(OUTLINE.faults)], perform)
+    assert (story.seen, len(story.performances), story.is_reliable) == expected
+    assert story.rounds < 30
+
+
+def test_one_lucky_pass_blames_no_fault():
+    passes = iter([Shown.NOTHING] * 2)
+
+    def perform(outline, *_):
+        return Performance(Shown.SAME_BUG if outline.faults else next(passes, Shown.SAME_BUG), 1)
+
+    assert reducer.reduce([OUTLINE.without([POWER, PAUSE])], perform).needs == ()
+
+
+def test_the_last_runs_measure_the_story_instead_of_shortening_it():
+    story = reducer.reduce([OUTLINE], bug_of("clock", runs=3), reducer.Economy(has_time_for=lambda _: False))
+    assert (story.outline, story.is_reliable) == (OUTLINE, True)
+
+
+@pytest.mark.parametrize(("shown", "given_up"), [(Shown.NOTHING, [OUTLINE]), (Shown.NO_VERDICT, [])])
+def test_a_draft_is_given_up_only_if_it_has_run(shown, given_up):
+    noted, drafts = [], [OUTLINE, replace(OUTLINE, paced=True)]
+    reducer.reduce(drafts, bug_of(otherwise=shown, runs=1), reducer.Economy(give_up=noted.append))
+    assert noted == given_up
 
 
 def test_a_race_gets_enough_rounds():
@@ -182,7 +226,9 @@ def test_a_random_run_becomes_a_story_with_its_cause(tmp_path, mutant, kind, gui
     folder = reduction.of(run.folder, tmp_path, lambda: tmp_path / "story").outcome.folder
 
     story = load(folder.repro)
-    assert ([fault.fault for fault in story.nemesis], story.reproduces.needs) == ([kind], (kind,))
+    assert [fault.fault for fault in story.nemesis] == [kind]
+    # A grant by a leader that is cut off shows its cause without an experiment.
+    assert story.reproduces.needs == (() if kind == "partition" else (kind,))
     assert len(story.workload.steps) <= 4
     assert all(plan.checks[0] in simulate(replace(story, seed=seed)).violated for seed in range(10))
     assert simulate(replace(story, mutant=None)).results.exit_code == 0
@@ -219,3 +265,28 @@ def test_another_bug_does_not_end_the_rounds_of_a_replay(tmp_path):
     )
     runs = (simulate(replace(story, reproduces=Reproduces((check,)))) for check in ("mutual-exclusion", "progress"))
     assert [len(rounds(run.events)) for run in runs] == [1, 2]
+
+
+def test_a_later_reduction_continues_with_the_drafts_that_are_left(tmp_path):
+    plan = scenario(tmp_path, "every-node-grants", "{fault: pause, target: follower, at: 0s, for: 1s}")
+    run = failing_run(replace(plan, time_limit_ns=2 * 10**9), tmp_path)
+    (tmp_path / failed_drafts.FILE).write_text("damaged")
+
+    def night(runs):
+        finding = stored.violation(run.results, plan.checks[0])
+        reduction = stored.Reduction(plan, finding, math.inf, print, failed_drafts.FailedDrafts(tmp_path))
+        with mock.patch.object(reduction, "_perform", side_effect=bug_of(runs=runs)) as perform:
+            reduction.of(run.folder, tmp_path, None)
+        return [call.args[0] for call in perform.call_args_list]
+
+    (failed, interrupted), second, third = night(1), night(math.inf), night(math.inf)
+    assert (second[0], failed in second, third) == (interrupted, False, [])
+
+
+@pytest.mark.parametrize(("rounds_min", "limit_s", "played"), [(1, 0, 1), (2, 0, 2), (1, math.inf, 3)])
+def test_a_clean_trial_ends_with_its_rounds(tmp_path, rounds_min, limit_s, played):
+    story = retold(OUTLINE.without([POWER]), replace(scenario(tmp_path, "no-noop", ""), mutant=None), 3, releases=False)
+    end = TrialEnd(rounds_min, limit_s)
+    events = checker.read(runner.run(override(story), tmp_path, Console(quiet=True), enough=end).folder.history).events
+    assert sum(round.happened is True for round in rounds(events)) == played
+    assert events[-1].time < 30 * 10**9, "it has waited for a lease"

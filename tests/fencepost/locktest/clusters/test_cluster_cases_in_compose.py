@@ -51,7 +51,7 @@ def test_a_restart_exposes_a_token_counter_that_snapshots_lack(tmp_path, monkeyp
 
 
 @pytest.mark.slow
-def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
+def test_a_failure_on_the_shared_cluster_gets_a_story(tmp_path):
     codes, (correct, broken) = on_both_images(tmp_path, "test", ADAPTER, "-k", "cluster.restart-all")
     assert codes == [0, 1]
     assert correct["guarantees"]["server restart"]["fencing"] == "held"
@@ -59,7 +59,7 @@ def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
     parts = [part for failure in broken["failures"] for part in (failure, *failure["also"])]
     (fencing,) = (one for one in parts if one["claim"] == "fencing")
     assert fencing["cases"] == ["cluster.restart-all"]
-    assert fencing["folder"].endswith(".alone")
+    assert "fresh clusters" in dict(broken["failures"][0]["rows"])["Story"]
 
 
 @pytest.mark.slow

@@ -505,7 +505,8 @@ def test_a_missed_case_is_a_gap_although_others_of_its_row_passed(reason, code):
 
 
 @pytest.mark.usefixtures("without_docker")
-def test_a_rerun_that_was_cut_short_confirms_and_one_that_never_ran_disputes_nothing():
+def test_a_rerun_that_was_cut_short_confirms_and_one_that_never_ran_disputes_nothing(monkeypatch):
+    monkeypatch.setattr("fencepost.replays.reduction.stored.applies_to", lambda _: False)  # a story needs no rerun
     stories = {"cluster.pause.*": Story(during=TWO_HOLDERS)}
     with mock.patch.object(result_aggregation, "summarize", wraps=result_aggregation.summarize) as summarize:
         on_cluster(stories, ("cluster.pause.leader",))

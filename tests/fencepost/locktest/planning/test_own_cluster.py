@@ -27,6 +27,7 @@ from fencepost.locktest.planning import agenda, cluster_plan, forecast
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.running import case_executor, fixed_addresses
 from fencepost.run_folder import RunFolder
+from fencepost.scenario import override
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test, read
 from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, FixedLoad, attempt, schedule
@@ -298,3 +299,23 @@ def test_a_confirming_run_that_ended_after_one_round_names_its_target_without_a_
     log = RunLog()
     log.add_cut_short(attempt(case, "\n".join(lines), tmp_path / "run"))
     assert faults.FORWARD.title.format("the leader") in log.runs[0].attempt.case.title
+
+
+@pytest.mark.slow
+def test_two_holders_need_no_rerun_and_their_replay_has_the_earlier_cases(tested):
+    with mock.patch.object(cluster_plan.case_directories, "replace_repro") as stored:
+        world, code = tested(jobs=1, broken=("cluster.pause.leader",))
+    (failed,) = world.state.log.of("cluster.pause.leader")
+    assert (code, [span.name for span in world.runs if span.name.endswith(".alone")]) == (1, [])
+    assert "cluster.kill.leader" in failed.earlier
+    kinds = [fault.fault for fault in stored.call_args.args[0].nemesis]
+    assert kinds.index("kill") < kinds.index("pause")
+
+
+@pytest.mark.slow
+def test_any_cases_can_precede_another_in_its_replay(lock):
+    plan = Plan(lock, cluster_of(lock))
+    cases = {planned.fault.name: planned for planned in (*plan.planned(), *plan.on_disks())}.values()
+    earlier = [plan.shared(planned, {}).script.rounds[0] for planned in cases]
+    replay = plan.alone(Planned(faults.SPLIT, "leader"), None, {}, earlier=earlier).scenario
+    assert len(override(replay).nemesis) > len(earlier)

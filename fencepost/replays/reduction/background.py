@@ -1,0 +1,91 @@
+"""Summarizes what a cluster served besides the failing key.
+
+Writes to other keys decide which node falls behind, which can win an election, and which needs a snapshot. So an
+outline has their number between each two changes of the faults. What a cluster served in earlier cases or periods is in
+no history of the run, so a *warm-up* stands for it.
+"""
+
+from __future__ import annotations
+
+import math
+import statistics
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import pairwise
+
+from checker.history import Operation
+from checker.timeline import NANOSECONDS
+from fencepost.diagnosis.clusters.cluster import LEADER_LAG_S, Cluster
+from fencepost.replays.reduction.outline import TURNS_MAX, Call, Fault, Outline, Writes, just_after
+
+#: One client makes the writes that many have shared, so a slow service gets only those that fit into this time.
+WRITES_S = 5
+#: How long a warm-up repeats a call: about 50 times.
+WARM_UP_S = 15
+
+
+def with_writes(outline: Outline, cluster: Cluster, faults: Sequence[Fault], end_s: float) -> Outline:
+    """Return the outline with the writes to other keys around these of its faults, until `end_s`."""
+    if not faults:
+        return outline
+    acquires = [call for call in cluster.history.operations if call.f == "acquire"]
+    told_s = {call.start_s for call in outline.calls}
+    acquires = [call for call in acquires if call.invoke.time / NANOSECONDS not in told_s]
+    changes_s = {time_s for fault in faults for time_s in (fault.verified_s, fault.end_s) if time_s < end_s}
+    writes = [] if cluster.roams else list(_unanswered(outline, faults, acquires))
+    for since_s, until_s in pairwise([-math.inf, *sorted(changes_s), end_s]):
+        granted = [call for call in acquires if call.outcome == "ok" and since_s < _end_s(call) < until_s]
+        # A correct service owes nothing through a node under a fault.
+        granted = [call for call in granted if call.node not in outline.disturbed_at(_end_s(call))]
+        if granted:
+            summary = _summary(outline, granted)
+            writes.append(replace(summary, node=None) if cluster.roams else summary)
+            outline = _with_election_before(outline, summary.time_s, until_s)
+    return replace(outline, writes=tuple(sorted(writes, key=lambda summary: summary.time_s)))
+
+
+def _summary(outline: Outline, granted: Sequence[Operation]) -> Writes:
+    middle = sorted(granted, key=_end_s)[len(granted) // 2]
+    call_ns = min(call.last_time - call.invoke.time for call in granted)  # the others may have waited for a holder
+    affordable = WRITES_S * NANOSECONDS // max(1, 2 * call_ns)
+    # A node that has a part in the story needs no further role.
+    parts = {call.node for call in outline.calls} | {node for fault in outline.faults for node in fault.victims}
+    serving = [call.node for call in granted if call.node not in outline.disturbed_at(_end_s(middle))]
+    node = statistics.mode([node for node in serving if node in parts] or serving)
+    return Writes(_end_s(middle), node, max(1, min(len(granted), affordable, TURNS_MAX)))
+
+
+def _unanswered(outline: Outline, faults: Sequence[Fault], acquires: Sequence[Operation]) -> Iterator[Writes]:
+    """Yield a write for each cut-off leader that got some. Only its own log has them."""
+    for fault in faults:
+        leader = outline.leader_at(fault.start_s)
+        lost = (call for call in acquires if call.outcome == "info" and call.node == leader)
+        if fault.cuts_off(leader) and any(fault.lasts_at(call.invoke.time / NANOSECONDS) for call in lost):
+            yield Writes(just_after(fault.verified_s), leader, is_answered=False)
+
+
+def _with_election_before(outline: Outline, served_s: float, until_s: float) -> Outline:
+    """Move an election that the monitor saw late before the writes that its winner must have served."""
+    if outline.leader_at(served_s) not in outline.disturbed_at(served_s):
+        return outline
+    late = next((won for won in outline.elections if served_s < won.time_s < until_s + LEADER_LAG_S), None)
+    time_s = math.nextafter(served_s, -math.inf)
+    elections = (replace(won, time_s=time_s) if won is late else won for won in outline.elections)
+    return replace(outline, elections=tuple(elections))
+
+
+def with_warm_up(outline: Outline, actions: Sequence[str], lease_ms: int) -> Outline:
+    """Return the outline after a time in which a holder repeats each of these calls, on a key of its own."""
+    end_s = outline.start_s - 1
+    start_s = end_s - WARM_UP_S
+    lease = (("lease_ms", lease_ms),)
+    calls: list[Call] = []
+    for number, action in enumerate(actions, 2):  # negative numbers are free for clients and grants
+        take = Call(start_s, start_s, -number, None, "acquire", f"warm-up {action}", lease, -number, is_cited=False)
+        uses = replace(take, do=action, start_s=just_after(start_s), end_s=end_s, value=(), repeats=True)
+        calls += take, uses, replace(take, do="release", start_s=just_after(end_s), end_s=just_after(end_s), value=())
+    return replace(outline, calls=(*calls, *outline.calls))
+
+
+def _end_s(call: Operation) -> float:
+    return call.last_time / NANOSECONDS
