@@ -154,12 +154,13 @@ def suite(
     for _ in replays.run(planned, _shard(shard), None if budget_s is None else budget_s - journal.spent_s()):
         filing.file(replays.entries)
     journal.interrupted = replays.interrupted
+    plan.kept_s = sum(replays.unfinished_s.values())
     try:
         entries = runner.run(plan, journal, folder, progress, width, cluster, filing=filing)
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
     if not journal.interrupted:
-        replays.measure(planned, entries, journal.name, plan.left_s(journal.spent_s()))
+        replays.finish(planned, entries, journal.name, plan.left_s(journal.spent_s()))
         journal.interrupted = replays.interrupted
     result, found = findings_update.conclude(
         name,

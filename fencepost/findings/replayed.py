@@ -10,7 +10,7 @@ from fencepost.findings.sightings import Sighting
 
 @dataclass(frozen=True, slots=True)
 class Replayed:
-    """`run` is the replay's last run, or None if it had none. `reason` says why it neither failed nor passed."""
+    """`run` is the run that reproduced the bug, or else the last. `reason` says why it neither failed nor passed."""
 
     run: Sighting | None = None
     reproduced: bool = False

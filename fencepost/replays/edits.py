@@ -32,7 +32,7 @@ _CODE = ("path", "library", "version", "server_version", "mutant", "subject", "p
 _ACCESS = ("servers", "hosts", "auth", "tls", "ready_timeout_ns")
 #: The assumptions of every check, and the bounds of leases and availability. A larger number demands less.
 _ASSUMPTIONS = ("clock_error", "settle", "connects_to", "quorum")
-_BOUNDS = ("late_ns", "progress_ns", "overtaking_ns", "recovery_ns", "leader_changes_max", "expiry_factor")
+_BOUNDS = ("late_ns", "progress_ns", "overtaking_ns", "recovery_ns", "recovery", "leader_changes_max", "expiry_factor")
 #: The settings of a workload that can ask too much of a correct lock. The others only make a bug more or less likely.
 _USAGE = ("kind", "lease_ms", "hold_ms", "wait_ms", "overrun", "timeout_ms", "write_delay_ms")
 

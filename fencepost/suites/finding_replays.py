@@ -75,6 +75,8 @@ class FindingReplays:
     by_finding: dict[str, Replayed] = field(default_factory=dict)
     entries: list[Entry] = field(default_factory=list)
     interrupted: bool = False
+    #: The findings whose replays ran out of time, with the seconds to keep for them at the end of the suite run.
+    unfinished_s: dict[str, float] = field(default_factory=dict)
 
     def run(self, planned: Sequence[SuiteEntry], shard: tuple[int, int], left_s: float | None) -> Iterator[Finding]:
         """Replay the findings of the shard's entries, yielding each in turn. The suite has `left_s` seconds."""
@@ -86,20 +88,29 @@ class FindingReplays:
 
         yield from self._each(sorted(storage.load(self.findings), key=_turn), planned, shard, replay)
 
-    def measure(self, planned: Sequence[SuiteEntry], entries: Sequence[Entry], suite: str, left_s: float) -> None:
-        """Try the replays of the bugs that the suite run has shown, until each has had `SAMPLE` chances."""
+    def finish(self, planned: Sequence[SuiteEntry], entries: Sequence[Entry], suite: str, left_s: float) -> None:
+        """Spend the rest of the time: give each new replay `SAMPLE` chances, and continue the unfinished ones."""
         shown = [*entries, *self.entries]
         is_red = any(entry.status is Status.VIOLATION for entry in shown)
-        if left_s <= 0 or not (is_red or any(replay.reproduced for replay in self.by_finding.values())):
+        if left_s <= 0 or not (is_red or self.by_finding):
             return
         if not any(scenario.test or decision.varies(scenario) for scenario in _loaded(planned).values()):
             return
-        until = time.monotonic() + min(left_s, UNBUDGETED_S)
+        if math.isinf(left_s):  # they have had their time
+            self.unfinished_s.clear()
+        until = time.monotonic() + (UNBUDGETED_S if math.isinf(left_s) else left_s)
         now = time.strftime(storage.TIME_FORMAT, time.gmtime())
         filed = storage.update(self.findings, shown, now, suite, provisional=True, whole=True, replays=self.by_finding)
+
+        def finish(job: _Job) -> None:
+            if job.finding.id in filed.counted:
+                self._measure(job, until)
+            elif (replayed := self._replay(job, until)).run is not None:
+                self.by_finding[job.finding.id] = replayed
+
         if filed.problem is None:
-            findings = [filed.known[name] for name in filed.counted]
-            list(self._each(findings, planned, (1, 1), lambda job: self._measure(job, until)))
+            names = dict.fromkeys([*filed.counted, *self.unfinished_s])
+            list(self._each([filed.known[name] for name in names if name in filed.known], planned, (1, 1), finish))
 
     def _each(
         self,
@@ -151,10 +162,16 @@ class FindingReplays:
             return Replayed(reason=edit, withdrawn=True, is_unfit=True)
         began_s = time.monotonic()
         if began_s + _length_s(story) >= until:
+            self.unfinished_s[job.finding.id] = 0
             return Replayed(reason=_NO_TIME)
         # A regression test has nothing to prove.
         once = job.finding.gone or (bool(edit) and job.finding.is_closed)
         replay = run_or_test.replay(story, self.store, until=until, once=once, evidence=job.evidence, risk=Risk.NIGHTLY)
+        if replay.stopped and replay.clean and not replay.doubt:
+            run_s = (time.monotonic() - began_s) / replay.clean
+            # A race could take all the time that there is.
+            runs = replay.needed - replay.clean + 1 if job.evidence.is_deterministic else 0
+            self.unfinished_s[job.finding.id] = runs * run_s
         return self._filed(job, story, replay, began_s, until)
 
     def _measure(self, job: _Job, until: float) -> None:
@@ -166,7 +183,9 @@ class FindingReplays:
         times = SAMPLE - (job.evidence.chances if tried.chances else job.evidence.failures)
         if times > 0 and began_s + _length_s(story) < until:
             replay = run_or_test.replay(story, self.store, times=times, until=until, evidence=job.evidence)
-            self._filed(job, story, replay, began_s, until)
+            replayed = self._filed(job, story, replay, began_s, until)
+            if replayed.reproduced and job.finding.id in self.by_finding:  # the suite may have had a milder symptom
+                self.by_finding[job.finding.id] = replayed
 
     def _filed(self, job: _Job, story: Scenario, replay: replays.Replay, began_s: float, until: float) -> Replayed:
         """Return the result of a replay. Add its runs to the finding's record, and its other bugs to `entries`."""
@@ -189,7 +208,8 @@ class FindingReplays:
             self.entries += [part for part in parts if part.status is Status.VIOLATION]
         for claim, trial in other_symptoms.unconfirmed(replay, explained).items():
             self._doubt(as_entry(trial.outcome), claim)
-        last = Sighting(-1, as_entry(replay.outcomes[-1]), replay.outcomes[-1].folder)
+        outcome = min(reversed(replay.trials), key=lambda trial: trial.shown is not replays.Shown.SAME_BUG).outcome
+        last = Sighting(-1, as_entry(outcome), outcome.folder)
         if last.run.versions.exists() and finding.signature.library not in ("", last.lock[1]):
             return Replayed(reason="its replay ran on another lock")
         return self._judged(job, replay, last, [known for known in of_lock if known.id != finding.id])

@@ -52,6 +52,7 @@ def run(
         if (test := lock_test_failures.whole_test(done.entry)) is not None:
             plan.tested(done.place, test, resumed=True)
     spent_s = journal.spent_s
+    replays_s = plan.kept_s
     budget = ShortBudget(plan, lambda text: console.print(f"warning     {text}", style="yellow", highlight=False))
     budget.check_plan(spent_s())
     stories = RunStories(store, lambda line: console.print(Text(indented(line))))
@@ -65,7 +66,7 @@ def run(
         entries.extend(replace(part, variant=plan.variant(job.place)) for part in parts)
         if filing is not None and entry.status is Status.VIOLATION:
             stories.note(job.entry, entry, filing.file(parts), filing.findings)
-            plan.kept_s = stories.needed_s
+            plan.kept_s = replays_s + stories.needed_s
         reasons = [entry.message, entry.run.get("failure") or "", *(test.problems if test else ())]
         is_full = any(map(disk_space.is_shortage, reasons)) or disk_space.shortage(store)
         cut_short = (entry.run.get("interrupted") or is_full) and entry.status in (Status.UNKNOWN, Status.HARNESS)

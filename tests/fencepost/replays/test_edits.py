@@ -1,12 +1,16 @@
 """A replay follows today's scenario, and an edit is never taken for a fix."""
 
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
+import workloads
 from fencepost.replays.edits import follow
-from fencepost.scenario import read
+from fencepost.scenario import load, read
+from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.reproduces import Reproduces
+from fencepost.scenario.writer import dump_repro
 
 LOAD = """nodes: 3
 time_limit: 9s
@@ -98,3 +102,11 @@ def test_a_story_is_replayed_with_today_s_steps(parsed, check, text, is_edit):
     origin, today = parsed(STORY), parsed(text)
     followed = follow(replace(origin, reproduces=Reproduces((check,), step="rival")), origin, today)
     assert (followed.scenario.workload, bool(followed.edit)) == (today.workload, is_edit)
+
+
+@pytest.mark.slow
+def test_storing_a_scenario_is_no_edit(parsed):
+    for file in sorted(Path(workloads.__file__).parent.glob("scenarios/**/*.yaml")):
+        today = load(file)
+        story = replace(parsed(dump_brief(today)), reproduces=Reproduces(), nodes=today.nodes + 1)
+        assert not follow(story, parsed(dump_repro(today)), today).edit, file

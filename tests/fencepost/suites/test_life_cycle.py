@@ -1,13 +1,17 @@
 """The life of a finding over many nights, in which bugs come and go, scenarios are edited and suites are killed."""
 
 import shutil
+import time
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
-from fencepost.replays import decision
+from fencepost.replays import decision, driver
+from fencepost.suites import finding_replays
+from fencepost.suites.journal import Journal
 from tests.fencepost.suites.team import (
     ANY_TOKEN,
     LATE_EXPIRY,
@@ -71,6 +75,19 @@ def test_clean_runs_add_up_over_short_nights(team, monkeypatch):
     ours.night()
     ours.rates.clear()
     assert [(ours.night(), states(ours)["first"]) for _ in range(3)] == [(0, "not seen")] * 2 + [(0, "resolved")]
+
+
+@pytest.mark.slow
+def test_a_replay_that_ran_out_of_its_share_gets_the_rest_of_the_time(team, monkeypatch):
+    ours = team(UNFAIR, queue=QUEUE)
+    ours.night()
+    ours.rates.clear()
+    clock = SimpleNamespace(**vars(time) | {"monotonic": lambda: 300 * len(ours.outcomes)})
+    for module in (finding_replays, driver):
+        monkeypatch.setattr(module, "time", clock)
+    monkeypatch.setattr(Journal, "spent_s", lambda _: clock.monotonic())
+    assert (ours.night("--for", "70m"), states(ours)) == (0, {"first": "resolved"})
+    assert clock.monotonic() <= 70 * 60
 
 
 @pytest.mark.slow
