@@ -58,7 +58,8 @@ def shrink(
         typer.Option("--for", metavar="DURATION", help="Stop after this time. Default: 2m, or 30m on real nodes."),
     ] = None,
     place: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Where the smaller scenarios run. Default: sim, if possible.")
+        str | None,
+        typer.Option(metavar="NAME", help="Where the smaller scenarios run, instead of the place chosen as above."),
     ] = None,
     jobs: JobsOption = None,
     out: Annotated[

@@ -191,9 +191,10 @@ def links(page: Path) -> set[Path]:
     return {page.parent / target for target in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text(encoding="utf-8"))}
 
 
-def test_the_readme_shows_the_scenario_that_it_runs() -> None:
-    (shown,) = (block for block in all_blocks(ROOT / "README.md") if block.info == "yaml")
-    assert shown.text == (ROOT / "workloads/stories/split-brain.yaml").read_text(encoding="utf-8")
+def test_the_readme_shows_its_scenarios_as_they_are_stored() -> None:
+    shown = [block.text for block in all_blocks(ROOT / "README.md") if block.info.startswith("yaml")]
+    files = "workloads/stories/split-brain.yaml", "bench/releases/pysyncobj/pysyncobj-202.yaml"
+    assert shown == [(ROOT / file).read_text(encoding="utf-8") for file in files]
 
 
 def test_the_index_links_every_page() -> None:
