@@ -129,7 +129,7 @@ STARVE = "starve"
 RANDOM = "random"
 #: The `pace` of a random fault that `nemesis.walk` runs.
 CLUSTER_PACE = "cluster"
-#: Its values of `steps`, which `nemesis.walk.gaits` defines.
+#: Its values of `steps`, which `nemesis.walk.decks` defines.
 STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes"
 MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES = STEPS
 

@@ -1,6 +1,6 @@
 """Measures how many mutants of lockd a cluster search finds, against simulated minutes.
 
-python -m bench.search held-out [--timer] [--seeds 6] [--jobs 2] [--results FILE]
+python -m bench.search named|fresh|correct [--timer] [--seeds 6] [--jobs 2] [--results FILE]
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from bench.search import mutants, tables
+from bench.search import fresh_mutants, mutants, tables
 from bench.search.nodes import SPEEDS
 from bench.search.simulation import Result, Search, simulate
 from cluster.mutants import MUTANTS
@@ -25,10 +25,12 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "mutants",
         nargs="+",
-        choices=(*mutants.HALVES, mutants.CORRECT, *MUTANTS),
+        choices=("named", "fresh", mutants.CORRECT, *MUTANTS, *fresh_mutants.candidates()),
         metavar="NAME",
-        help="tuning, held-out, correct, or a mutant",
+        help="named, fresh, correct, or a mutant",
     )
+    parser.add_argument("--draw", type=int, default=1, help="the seed of the fresh mutants (default: 1)")
+    parser.add_argument("--count", type=int, default=12, help="how many fresh mutants (default: 12)")
     parser.add_argument("--timer", action="store_true", help="run the baseline: random faults on a timer")
     parser.add_argument("--seeds", type=int, default=6, help="how many seeds for each mutant (default: 6)")
     parser.add_argument("--seed", type=int, default=1, help="the first seed (default: 1)")
@@ -42,12 +44,20 @@ def _options() -> argparse.Namespace:
     return options
 
 
+def _mutants(options: argparse.Namespace) -> Iterator[str]:
+    for name in options.mutants:
+        if name == "fresh":
+            yield from fresh_mutants.generate(options.draw, options.count)
+        else:
+            yield from mutants.NAMED if name == "named" else [name]
+
+
 def _searches(options: argparse.Namespace) -> Iterator[Search]:
+    names = list(_mutants(options))
     for seed in range(options.seed, options.seed + options.seeds):
         speed = options.speed or ("fast" if seed % 2 else "slow")
-        for name in options.mutants:
-            for mutant in mutants.observable(name) if name in mutants.HALVES else [name]:
-                yield Search(mutant, speed, seed, 60 * options.minutes, options.timer)
+        for mutant in names:
+            yield Search(mutant, speed, seed, 60 * options.minutes, options.timer)
 
 
 def _results(searches: Sequence[Search], jobs: int, file: Path) -> list[Result]:

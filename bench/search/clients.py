@@ -34,6 +34,10 @@ class Process:
         return not self.doomed
 
     async def ask(self, limit_s: float, call: str, lock: int, **terms: Any) -> dict[str, Any]:
+        # A process that is killed gets no chance to cancel its request.
+        return await asyncio.shield(self._answer(call, lock, terms))
+
+    async def _answer(self, call: str, lock: int, terms: Mapping[str, Any]) -> dict[str, Any]:
         try:
             return await (self._acquire(lock, terms) if call == "acquire" else self._release(lock))
         except (OSError, NotGrantedError, UnknownOutcomeError) as error:

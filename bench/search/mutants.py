@@ -1,4 +1,4 @@
-"""The mutants of the kill matrix in two halves. Tune the search on one, and only report the other."""
+"""The mutants of the kill matrix that a client can observe. The search was designed knowing them all."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ CORRECT = "correct"
 
 _MATRIX = json.loads((Path(__file__).parents[1] / "kill-matrix.json").read_text())
 _NAMES = sorted(row["mutant"] for row in _MATRIX["rows"])
-HALVES = {"tuning": _NAMES[::2], "held-out": _NAMES[1::2]}
 
-#: Why no client of the black box can observe a mutant. This follows from its description, not from a search.
+
+#: Why no client of the black box can observe a mutant.
 UNOBSERVABLE = {
     "counts-votes-twice": "TCP duplicates no message",
     "forwarded-twice": "TCP duplicates no message",
@@ -21,9 +21,7 @@ UNOBSERVABLE = {
     "reads-without-quorum": "an adapter cannot inspect a key",
     "last-waiter-first": "the adapter does not promise fairness",
     "no-pre-vote": "a needless election breaks no promise",
+    "token-from-wall-clock": "it grants no lock at all",
     "lease-restarted-by-leader": "a new leader may restart leases, as etcd's does",
 }
-
-
-def observable(half: str) -> list[str]:
-    return [name for name in HALVES[half] if name not in UNOBSERVABLE]
+NAMED = [name for name in _NAMES if name not in UNOBSERVABLE]

@@ -19,11 +19,13 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
-from bench.search import clients
+from bench.search import clients, fresh_mutants
 from bench.search.mutants import CORRECT
 from bench.search.nodes import SPEEDS, BlackBox
 from bench.search.timer import TimerWalk
 from checker.history import Event, History, paused_collector
+from cluster.mutants import MUTANTS
+from cluster.places.base import Capability
 from cluster.places.sim.loop import VirtualLoop
 from cluster.systems.contract_enforcement import Contract
 from fencepost.locktest.cases.case_scenario import Case
@@ -129,19 +131,22 @@ def _scenario() -> Scenario:
 @contextlib.contextmanager
 def _simulated(search: Search, loop: VirtualLoop) -> Iterator[None]:
     speed = SPEEDS[search.speed]
-    mutant = None if search.mutant == CORRECT else search.mutant
+    mutant = search.mutant if search.mutant in MUTANTS else None
+    is_fresh = mutant is None and search.mutant != CORRECT
     seeds = itertools.count(1000 * search.seed)
 
     def create_place(scenario: Scenario, folder: RunFolder) -> tuple[BlackBox, Contract]:
         return BlackBox(mutant, speed, scenario.node_names(), folder.path, next(seeds)), Contract()
 
     walk = functools.partial(TimerWalk, speed.timer_s) if search.on_timer else walk_driver.Walk
+    capabilities = BlackBox.capabilities | {Capability.HAVE_CLIENT_PROCESSES}
     with (
+        fresh_mutants.planted(search.mutant) if is_fresh else contextlib.nullcontext(),
         mock.patch.object(time, "monotonic", loop.time),
         mock.patch.object(worker, "started", _started),
         mock.patch.object(service_under_test, "_create_place", create_place),
         mock.patch.object(client_providers, "create", clients.Provider),
-        mock.patch.object(fault_plan, "capabilities", return_value=BlackBox.capabilities),
+        mock.patch.object(fault_plan, "capabilities", return_value=capabilities),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch.object(walk_driver, "Walk", walk),
     ):

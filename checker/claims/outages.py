@@ -46,6 +46,8 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 #: The kind of these findings, as `data["kind"]`, and the field of `data` that is set by rule 5.
 OUTAGE, PERSISTS = "outage", "persists"
+#: Set too if the second wait was under the same faults.
+HELD_IN_PLACE = "in_place"
 _FAILED = {"renew": "renew a lock", "release": "release a lock", LOST: "check whether a lock is held"}
 _TIMEOUTS = (Reason.TIMEOUT, Reason.NO_ANSWER, Reason.UNENDING)
 
@@ -100,14 +102,18 @@ class Outages:
         """Return the claim's result with the outages. Its earlier findings explain the failed steps on their keys."""
         final = self._timeline.final or OPEN
         recorded = list(waits.recorded(self._history.events))
-        loaded = [found for event, wait in recorded if event.index < final for found in self._of_wait(event, wait)]
-        idle = [found for event, wait in recorded if event.index > final for found in self._of_wait(event, wait)]
+        loaded, idle = list[Finding](), list[Finding]()
+        for event, wait in recorded:
+            (idle if wait.again or event.index > final else loaded).extend(self._of_wait(event, wait))
         # They are views of one outage, of which the calls show the most.
         findings = sorted([*self._of_fresh_keys(), *loaded, *idle], key=_is_doubt)[:1]
         findings += result.findings
         unready = [finding for finding in result.findings if finding.data.get("kind") == recovery.NOT_READY]
         if loaded and not all(map(_is_doubt, (*idle, *unready))):
-            findings = [replace(finding, data={**finding.data, PERSISTS: True}) for finding in findings]
+            marks = (
+                {PERSISTS: True, HELD_IN_PLACE: True} if any(wait.again for _, wait in recorded) else {PERSISTS: True}
+            )
+            findings = [replace(finding, data={**finding.data, **marks}) for finding in findings]
         explained = {finding.key for finding in result.findings if not _is_doubt(finding)}
         for attempts in waits.failed_steps(self._history, self._options.must_serve):
             if attempts[0].key not in explained:
@@ -192,6 +198,14 @@ class Outages:
             during = between(self._history.operations, since, event.time, lambda call: call.invoke.time)
             own = (call for call in during if self._impacts.client(call) in wait.clients and call.node in silent)
             failures = [call for call in own if call.f == wait.call and call.outcome != "ok"]
+        elif wait.call != "acquire":
+            headline = f"clients of {nodes} were granted locks, but failed to {_task(wait.call)} {within}"
+            data["nodes"] = silent
+            during = between(self._history.operations, since, event.time, lambda call: call.invoke.time)
+            failures = [call for call in during if call.f == wait.call and call.node in silent]
+            failures = [call for call in failures if call.completion and not waits.has_worked(call.completion)]
+            if not failures or self._serving(since, event.time).isdisjoint(silent):
+                return
         else:
             headline = f"{nodes} granted no lock {within}, although healed"
         yield self._judged(self._finding(headline, failures, **data), [(node, since, event.time) for node in silent])

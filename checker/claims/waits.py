@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 import msgspec
 
 from checker import story
+from checker.error_reasons import HELD, NOT_HELD, STEPPED_DOWN, UNABLE
 from checker.history import NEMESIS, Event, History, Operation
 
 #: The event's name says what was owed: service by any node outside a fault; by each healed node or client; nothing,
@@ -25,7 +26,7 @@ class Wait(msgspec.Struct, frozen=True, omit_defaults=True):
     """The event's value: `call` did not work for the last `ms`, at these `nodes` or only for their `clients`.
 
     During a fault of some `kind`, `nodes` are its targets, and all others were asked. `without` has nodes that a fault
-    kept out meanwhile.
+    kept out meanwhile. With `again`, the same wait had just run out, and was repeated without load.
     """
 
     ms: int
@@ -34,9 +35,16 @@ class Wait(msgspec.Struct, frozen=True, omit_defaults=True):
     call: str = "acquire"
     kind: str | None = None
     without: tuple[str, ...] = ()
+    again: bool = False
 
     def to_value(self) -> dict[str, object]:
         return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, object])
+
+
+def has_worked(completion: Event) -> bool:
+    """Return whether an acquire was granted, or another call was answered or is not offered."""
+    answered = completion.f != "acquire" and completion.error in (HELD, NOT_HELD, STEPPED_DOWN, UNABLE)
+    return completion.type == "ok" or answered
 
 
 def recorded(events: Iterable[Event]) -> Iterator[tuple[Event, Wait]]:

@@ -33,16 +33,17 @@ from typing import Any
 from checker import Promises
 from checker.bounds import FAILURES_MIN
 from checker.claims.reacquire_after_heal import patience_ns
-from checker.claims.waits import NO_RECOVERY
+from checker.claims.waits import NO_RECOVERY, has_worked
 from checker.error_reasons import Reason
 from checker.faults.traits import traits
 from checker.history import NEMESIS, Event
 from checker.operations import Operation, operation_of, refused
+from checker.promises import EVERYTHING
 from checker.witness_calls import WITNESS
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
 from fencepost.runs.running_leases import RunningLeases
-from fencepost.runs.service_check import ServiceCheck, has_worked
+from fencepost.runs.service_check import ServiceCheck
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
@@ -161,6 +162,8 @@ class FinalPhase:
         }
         #: The same for all keys that are demanded.
         self._demanded = dict(self._inherited)
+        #: Those of them that no lease can explain.
+        self._certainly_free: Collection[str] = ()
 
     def record(self, *fields: Any, **named: Any) -> Event:
         event = self._record(*fields, **named)
@@ -298,9 +301,15 @@ class FinalPhase:
     async def _demand_refused(self, clients: Interpreter, threads: Sequence[int]) -> None:
         """Demand the free keys whose last call was refused. Under full load, starved servers would explain that."""
         may_be_held = self._orphans.keys() | {grant.key for grant in self._unreleased.values()}
-        keys = sorted(self._refused - may_be_held)
+        questions = {key for key in self._refused if self._last_acquire[key].value.get("step") == steady.MUST_BE_FREE}
+        if set(EVERYTHING) <= set(self._promises.survives):
+            self._certainly_free = questions
+        keys = sorted(questions | (self._refused - may_be_held))[: len(threads)]
         if keys and self._spec.lease_ms <= kinds.OUTLASTED_MS_MAX:
-            await self._demand(clients, keys, threads)
+            # The damage may lie only on the node that refused.
+            askers = {key: self._last_acquire[key].process % self._spec.clients for key in keys}
+            same = {key: thread for key, thread in askers.items() if thread in threads}
+            await self._demand(clients, _assign_keys(keys, threads, 0) | same)
 
     async def _demand_half_released(self, clients: Interpreter, threads: Sequence[int]) -> None:
         """Demand some keys whose release raised, if their lease is brief. Their clients may still be renewing them."""
@@ -309,11 +318,11 @@ class FinalPhase:
         if keys and self._promises.lease == "renewed" and patience_s < self._failing_s:
             # No failover may have been measured yet, so the checker would count each refusal of an extended lease.
             await clients.run(idle(round(patience_s * 1e9) + EXTENSION * self._silence_ns))
-            await self._demand(clients, keys, threads)
+            await self._demand(clients, _assign_keys(keys, threads, 0))
 
-    async def _demand(self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int]) -> None:
-        self._demanded |= dict.fromkeys(keys, self._spec.lease_ms)  # a failover may rightly lose a release
-        await self._round(clients, _assign_keys(keys, threads, 0), released=False)
+    async def _demand(self, clients: Interpreter, takers: Mapping[str, int]) -> None:
+        self._demanded |= dict.fromkeys(takers, self._spec.lease_ms)  # a failover may rightly lose a release
+        await self._round(clients, takers, released=False)
 
     async def _repeat_if_slow(
         self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int], shift: int
@@ -388,7 +397,8 @@ class FinalPhase:
 
     def _acquire(self, key: str, attempt: int, *, released: bool) -> Step:
         wait_ms = 0 if released and attempt < IMMEDIATE_ATTEMPTS else RETRY_WAIT_MS
-        if not released and attempt == 0 and key in self._orphans:
+        was_refused = self._spec.kind == steady.KIND and key in self._refused
+        if not (released or was_refused) and attempt == 0 and key in self._orphans:
             # A library that ignores the limit must not be killed while it rightly waits for an expiry.
             wait_ms = self._orphans[key] + PATIENCE_MS
         return Step("acquire", key, {"lease_ms": self._scripted_lease_ms(key) or self._lease_ms, "wait_ms": wait_ms})
@@ -400,6 +410,8 @@ class FinalPhase:
         return leases[0] if len(leases) > 1 and len(set(leases)) == 1 else 0
 
     def _limit_s(self, key: str) -> float:
+        if key in self._certainly_free:
+            return self._failing_s
         patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))
         patience_s += self._late_s
         if self._hits_cluster and self._processes is not None:

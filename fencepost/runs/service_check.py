@@ -12,7 +12,6 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from checker.claims import waits
-from checker.error_reasons import HELD, NOT_HELD, STEPPED_DOWN, UNABLE
 from checker.history import Event
 from cluster.quantities import NS_PER_MS
 from workloads.generators.client_state_machine import names
@@ -72,7 +71,7 @@ class ServiceCheck:
             client.tried.add(event.f)
             return self
         client.rested_ns = event.time + PAUSE_NS
-        if event.f in client.unproven and has_worked(event):
+        if event.f in client.unproven and waits.has_worked(event):
             client.unproven.remove(event.f)
         if (grant := names(event)) is not None:
             calls = dict.fromkeys([*client.unproven, "release"])
@@ -89,9 +88,3 @@ class ServiceCheck:
         for call, threads in stuck.items():
             nodes = sorted({self._clients[thread].node for thread in threads})
             yield waits.Wait(self._within_ms, tuple(nodes), tuple(threads), call)
-
-
-def has_worked(completion: Event) -> bool:
-    """Return whether an acquire was granted, or another call was answered or is not offered."""
-    answered = completion.f != "acquire" and completion.error in (HELD, NOT_HELD, STEPPED_DOWN, UNABLE)
-    return completion.type == "ok" or answered

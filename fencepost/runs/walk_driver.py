@@ -5,21 +5,30 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Any
 
-from checker.bounds import CALL_S
+from checker import Promises
+from checker.bounds import CALL_S, GRACE_NS
+from checker.claims.node_exits import EXIT
 from checker.claims.waits import NO_FAILOVER as NO_FAILOVER
 from checker.claims.waits import NO_RECOVERY, Wait
+from checker.faults.exemptions import lifetime_ns
+from checker.faults.traits import traits
 from checker.history import NEMESIS, Event
+from cluster.quantities import NS_PER_MS
 from fencepost.runs.results import judging
 from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
+from nemesis.walk.load import Load, OtherLoad
+from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
-from nemesis.walk.walk import Terrain, Walk
-from workloads.behaviours import steady
-from workloads.behaviours.steady import FAULTS_CHANGE, FAULTS_OVER, LULL, ROLL_CALL, SURGE
+from nemesis.walk.walk import Walk
+from workloads.behaviours.steady import FAULTS_OVER, ROLL_CALL, Steady
+from workloads.generators.generator import Generator
+
+#: A cut does not wait for the end of a longer lease or session.
+OUTLASTED_S_MAX = 30
 
 
 class WalkDriver:
@@ -27,20 +36,33 @@ class WalkDriver:
 
     def __init__(self, scenario: Scenario, spec: FaultSpec, seats: Sequence[str], record: Callable[..., Event]) -> None:
         self._scenario = scenario
+        self._promises = adapters.promises(scenario) or Promises()
         self._spec = spec
         self._record = record
         self._watch = ServiceWatch(seats, scenario.workload.clients)
+        self._steady: Steady | None = None
+
+    def direct(self, workload: Generator, earlier: Sequence[Event]) -> None:
+        """Let the walk direct a workload that takes orders. Its ledger gets the keys that `earlier` calls released."""
+        if isinstance(workload, Steady):
+            self._steady = workload
+            workload.follow_walk(trusts_leases=self._promises.lease == "ends" and self._promises.permits == 1)
+            for event in earlier:
+                if (event.f, event.type) == ("release", "ok") and event.key not in self._scenario.workload.key_names():
+                    workload.ledger.note_free(str(event.key))
 
     def record(self, *fields: Any, **named: Any) -> Event:
         event = self._record(*fields, **named)
         self._watch.see(event)
+        if self._steady is not None and event.process == NEMESIS:
+            self._steady.ledger.note_crash(_crashed(event))
         return event
 
     async def run(self, nemesis: Nemesis, signal: Callable[[str], object]) -> None:
         """Walk, and then tell the workload to end. `signal` passes it a signal."""
         scenario = self._scenario
         tiers = () if scenario.deployment is None else scenario.deployment.tiers
-        promises = adapters.promises(scenario)
+        promises = self._promises
         # It waits past the checker's bounds, so that a service that it gives up on has violated one.
         terrain = Terrain(
             scenario.node_names(),
@@ -48,23 +70,16 @@ class WalkDriver:
             recovery_s=scenario.recovery_ns / 1e9 + CALL_S,
             commands=fault_plan.commands(scenario),
             other_services=[service for tier in tiers if tier.takes_faults for service in tier.services],
-            fixed_quorum=promises is not None and promises.quorum == "fixed",
+            quorum=promises.quorum or scenario.quorum,
             has_leader=judging.fails_over(scenario.system) is not False,
+            lease_s=_outlasted_s(scenario, promises),
         )
-
-        walk = Walk(
-            self._spec,
-            scenario.seed,
-            terrain,
-            nemesis,
-            self._watch,
-            on_change=partial(signal, FAULTS_CHANGE),
-            on_give_up=self._give_up,
-            on_lull=lambda lull: signal(LULL if lull else SURGE),
-        )
+        load: Load = self._steady or OtherLoad()
+        waits = ServiceWaits(terrain, self._watch, load, self._give_up)
+        walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, load, waits)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(scenario.time_limit_ns / 1e9):
-                if await walk.run() and scenario.workload.kind == steady.KIND:
+                if await walk.run() and self._steady is not None:
                     await self._call_roll(signal, terrain.recovery_s)
         signal(FAULTS_OVER)
 
@@ -80,3 +95,21 @@ class WalkDriver:
 
     def _give_up(self, event: str, value: dict[str, object]) -> None:
         self._record(NEMESIS, "info", event, value=value)
+
+
+def _crashed(event: Event) -> Sequence[str]:
+    """Return the nodes whose process may have ended at an event of the nemesis."""
+    value = event.value or {}
+    if event.f == EXIT and "node" in value:
+        return [value["node"]]
+    return value.get("targets", ()) if "fault" in value and traits(event.f).may_end_process else ()
+
+
+def _outlasted_s(scenario: Scenario, promises: Promises) -> float:
+    """Return the seconds after which a holder that is cut off has lost its lock; 0 if no cut should wait for that."""
+    spec = scenario.workload
+    believes_longer = bool(spec.asks) or promises.lease in ("renewed", "session")
+    lifetime_s = lifetime_ns(promises, spec.lease_ms * NS_PER_MS) / 1e9
+    if believes_longer and spec.hold_ms[1] > spec.lease_ms and lifetime_s <= OUTLASTED_S_MAX:
+        return lifetime_s + GRACE_NS / 1e9
+    return 0

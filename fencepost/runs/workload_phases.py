@@ -106,6 +106,8 @@ class RecordedPhases:
             has_objects=service.clients.processes is not None,
             observer=self._narrator,
         )
+        if self._walk is not None:
+            self._walk.direct(self._workload.main, earlier)
         # Simulated clients are lockd's own and keep no state, so one acquire of each key shows recovery.
         rounds = real and final_phase.is_judged(scenario)
         self._awaits_expiry = not real or story.tests_expiry(scenario)

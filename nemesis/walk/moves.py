@@ -27,9 +27,9 @@ class Part(Enum):
     OUTAGE = auto()
     #: Leaves its nodes half working, which stops some correct services for as long as it lasts.
     HINDRANCE = auto()
-    #: Lasts for several steps, and changes the timing of whatever happens meanwhile.
+    #: Lasts for several epochs, and changes the timing of whatever happens meanwhile.
     BACKGROUND = auto()
-    #: Starts work in a node, which the step's fault may interrupt.
+    #: Starts work in a node, which the epoch's fault may interrupt.
     OPERATION = auto()
 
 
@@ -59,17 +59,17 @@ def _clock(draws: random.Random) -> Options:
     return {"clock": "wall", "jump": draws.choice((-120, -5, 5, 120, 120)) * 10**9}
 
 
-#: A restart runs the most code that ordinary operation does not. A partition leaves a leader with conflicting writes.
+#: A partition has several shapes, and leaves a leader with conflicting writes. Nodes also restart between epochs.
 MOVES: Mapping[str, Move] = {
-    kinds.KILL: Move(Part.OUTAGE, 12, _kill, several=True),
+    kinds.KILL: Move(Part.OUTAGE, 8, _kill, several=True),
     kinds.POWER_CUT: Move(Part.OUTAGE, 8, _power_cut, several=True),
-    kinds.PARTITION: Move(Part.OUTAGE, 10),
-    kinds.PAUSE: Move(Part.OUTAGE, 4, several=True),
+    kinds.PARTITION: Move(Part.OUTAGE, 32),
+    kinds.PAUSE: Move(Part.OUTAGE, 2, several=True),
     kinds.STOP: Move(Part.OUTAGE, 1),
     kinds.MEMBERSHIP: Move(Part.HINDRANCE, 2),
     kinds.CRASH_LOOP: Move(Part.HINDRANCE, 1),
     kinds.FLAPPING: Move(Part.HINDRANCE, 1, lambda _: {"down": (200, 1800), "up": (100, 600)}),
-    kinds.DISK_STALL: Move(Part.HINDRANCE, 2),
+    kinds.DISK_STALL: Move(Part.HINDRANCE, 1),
     kinds.DISK_FULL: Move(Part.HINDRANCE, 0.5),
     kinds.DISK_ERROR: Move(Part.HINDRANCE, 0.5),
     kinds.RESET: Move(Part.HINDRANCE, 1, lambda _: {"interval": (20, 400)}),
@@ -83,7 +83,7 @@ MOVES: Mapping[str, Move] = {
     kinds.DISK_SLOW: Move(Part.BACKGROUND, 2, lambda _: {"slow": (5, 300)}, several=True),
     kinds.CLOCK: Move(Part.BACKGROUND, 1, _clock),
     kinds.CLIENT_PAUSE: Move(Part.BACKGROUND, 0.5),
-    kinds.CLIENT_KILL: Move(Part.BACKGROUND, 0.5),
+    kinds.CLIENT_KILL: Move(Part.BACKGROUND, 2),
     kinds.TRANSFER: Move(Part.OPERATION, 3),
     kinds.COMMAND: Move(Part.OPERATION, 4),
 }
@@ -103,6 +103,11 @@ def draw(kind: str, nodes: tuple[str, ...], draws: random.Random, **more: Value)
         return FaultSpec(kind, "follower", options=options)
     shape = "one" if kind == kinds.PARTITION else None
     return FaultSpec(kind, nodes, shape, options=options)
+
+
+def crash(kind: str, nodes: tuple[str, ...]) -> FaultSpec:
+    """Return a kill or a power cut that waits for nothing."""
+    return FaultSpec(kind, nodes, options=(("keeps", Keeps.SETUP.value),) if kind == kinds.POWER_CUT else ())
 
 
 def sample(kind: str) -> FaultSpec:

@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import Callable, Collection, Sequence
 
 from checker.claims.node_exits import EXIT
+from checker.claims.waits import has_worked
 from checker.history import Event
 
 
@@ -20,38 +21,47 @@ class ServiceWatch:
         self.exited: set[str] = set()
         #: The history position of the latest event.
         self.position = 0
-        #: How many acquires have ended.
-        self._acquires = 0
+        self._grants = 0
         self._clients = clients
         #: The history position of each client's latest acquire, and of each node's latest that was granted.
         self._asked: dict[int, int] = {}
         self._granted = dict.fromkeys(self.seats, -1)
         #: The same for each client's latest that was granted.
         self._served: dict[int, int] = {}
+        #: By node and kind of call, the position at which one last began, and at which one last worked.
+        self._tried: dict[tuple[str, str], int] = {}
+        self._worked: dict[tuple[str, str], int] = {}
         self._changed = asyncio.Event()
 
     def see(self, event: Event) -> None:
         self.position = event.index
         value = event.value or {}
         if isinstance(event.process, int):
-            if event.f == "acquire":
-                self._see_acquire(event, event.process % self._clients)
+            self._see_call(event, event.process % self._clients)
         elif event.f == "leader":
             self.leader = value["node"]
         elif event.f == EXIT and "node" in value and not value.get("restarted"):
             self.exited.add(value["node"])
             self._changed.set()
 
-    def _see_acquire(self, event: Event, client: int) -> None:
+    def _see_call(self, event: Event, client: int) -> None:
+        node = self.seats[client % len(self.seats)]
         if event.type == "invoke":
-            self._asked[client] = event.index
+            self._tried[node, event.f] = event.index
+            if event.f == "acquire":
+                self._asked[client] = event.index
             return
-        self._acquires += 1
-        if event.type == "ok":
-            node = self.seats[client % len(self.seats)]
+        self._changed.set()
+        if has_worked(event):
+            self._worked[node, event.f] = event.index
+        if (event.f, event.type) == ("acquire", "ok"):
+            self._grants += 1
             self._granted[node] = max(self._granted[node], self._asked[client])
             self._served[client] = self._asked[client]
-            self._changed.set()
+
+    def serving_nodes(self, since: int, without: Collection[str]) -> list[str]:
+        """Return the other nodes that have granted a lock that was requested after this history position."""
+        return [node for node in self.seats if node not in without and self._granted[node] > since]
 
     def silent_nodes(self, since: int, without: Collection[str]) -> list[str]:
         """Return the other nodes that have granted no lock that was requested after this history position."""
@@ -61,14 +71,21 @@ class ServiceWatch:
         """Return the clients that have asked for a lock after this history position, and were granted none."""
         return sorted(client for client, asked in self._asked.items() if asked > since >= self._served.get(client, -1))
 
-    async def await_acquires(self, count: int, within_s: float) -> None:
-        """Wait until so many more acquires have ended, or the time is up."""
-        target = self._acquires + count
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(within_s):
-                while self._acquires < target:
-                    self._changed.clear()
-                    await self._changed.wait()
+    def is_in_doubt(self, call: str, nodes: Collection[str]) -> bool:
+        """Return whether no such call has worked at these nodes since the latest began."""
+        tried = max((self._tried.get((node, call), -1) for node in nodes), default=-1)
+        return tried >= 0 and not self._has_worked(call, nodes, tried)
+
+    def _has_worked(self, call: str, nodes: Collection[str], since: int) -> bool:
+        return any(self._worked.get((node, call), -1) > since for node in nodes)
+
+    async def call_works(self, call: str, nodes: Collection[str], within_s: float) -> bool:
+        since = self.position
+        return await self.until(lambda: self._has_worked(call, nodes, since), within_s)
+
+    async def await_grants(self, count: int, within_s: float) -> None:
+        target = self._grants + count
+        await self.until(lambda: self._grants >= target, within_s)
 
     async def any_serves(self, without: Collection[str], within_s: float) -> bool:
         """Return whether one of the other nodes grants a lock in time that is requested from now on."""
@@ -81,13 +98,16 @@ class ServiceWatch:
     async def _await_grants(
         self, enough: Callable[[list[bool]], bool], without: Collection[str], within_s: float
     ) -> bool:
-        """Return whether `enough` nodes grant a lock. The exit of one that is not left out ends the wait."""
         since = self.position
         nodes = [node for node in self.seats if node not in without]
+        return await self.until(lambda: enough([self._granted[node] > since for node in nodes]), within_s, without)
+
+    async def until(self, is_met: Callable[[], bool], within_s: float, without: Collection[str] = ()) -> bool:
+        """Return whether a condition on calls is met in time. The exit of a node that is not left out ends the wait."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(within_s):
                 while self.exited.issubset(without):
-                    if enough([self._granted[node] > since for node in nodes]):
+                    if is_met():
                         return True
                     self._changed.clear()
                     await self._changed.wait()

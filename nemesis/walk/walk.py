@@ -1,23 +1,16 @@
-"""Walks from one set of faulted nodes to the next, as fast as the cluster keeps serving.
+"""Walks from one topology straight to the next, as fast as the cluster keeps serving. Each topology is an *epoch*.
 
-Faults on a timer either leave a fast service idle, or keep a slow one from ever serving, and a fault that meets no
-request shows nothing. So each step waits for what the clients see:
+Faults on a timer let a cluster repair itself between them, so that a damaged node is rarely needed, and rarely leads.
 
-1. A fault lasts until the other nodes have granted a lock, and have answered for recent keys. Some end sooner, at a
-   random moment of the election. Such moments scale with the failovers and recoveries that the walk has seen.
-2. The next follows once every node grants locks again. Some come sooner, while a node is catching up.
-3. In a *relay*, the next node goes as the last one returns. After X, Y and Z in turn, only X has the latest writes, so
-   the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients. From then
-   on, every turn of a three-node cluster hits the leader, even without a probe. So one failover interrupts writes,
-   returns a deposed leader to an election that it must not win, and makes a node that has just recovered answer.
-4. In some turns, the remaining nodes restart, so that they meet the deposed leader with only what they have stored.
-5. With five nodes or more, one may stay out for many steps.
-6. The load is highest just before a fault. While nodes return it mostly drops, in a *lull*: they start sooner, need no
-   snapshot that would erase their damage, and leave CPU to other clusters.
+1. The next node goes before the last one returns. Only a bare majority is left, so the node that has just returned is
+   needed at once, and soon leads. Of five nodes two are away, and a random one of them returns.
+2. The node that has gone longest without a fault has the latest writes. Without a probe, it is taken for the leader.
+3. Clients write in a burst around each change, and little otherwise, since a snapshot would erase the damage.
+4. An epoch lasts until the remaining nodes serve and have answered for earlier keys, unless it is dealt an early end.
+5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. So after such
+   a stall the cluster recovers, and then gets the same faults again. Now it must serve.
 
-The walk's gait says how often each of these happens. Every wait that it gives up is recorded, and
-`checker.claims.outages` judges those events. A service that does not come back ends the walk, with everything healed.
-So does the exit of a node, after which the others must still serve.
+A stall, a suspect key or the exit of a node ends the walk, with everything healed.
 """
 
 from __future__ import annotations
@@ -25,55 +18,43 @@ from __future__ import annotations
 import asyncio
 import itertools
 import random
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+import statistics
+from collections.abc import Sequence
+from dataclasses import replace
 
-from checker.claims.waits import NO_FAILOVER, NO_RECOVERY, NO_SERVICE, Wait
 from checker.faults.traits import Effect, traits
 from nemesis import kinds
+from nemesis.faults.clients import client_name
 from nemesis.injector import Fault
 from nemesis.nemesis import Nemesis
-from nemesis.partition_shapes import majority, minority
+from nemesis.partition_shapes import minority
 from nemesis.schedule import PlannedFault
-from nemesis.spec import SHAPES, FaultSpec
+from nemesis.spec import FaultSpec
 from nemesis.walk import moves
-from nemesis.walk.gaits import GAITS
+from nemesis.walk.decks import BRIDGE, DECKS, ISOLATED, Aim, End, dealt
+from nemesis.walk.load import Load
 from nemesis.walk.moves import MOVES, Part
+from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
 
 #: The longest pause between two actions. It varies where in a node's batches, timers and snapshots a fault falls.
-PAUSE_S = 0.5
-#: How long to wait for service where a correct cluster may have none, unless this one has needed longer for a failover.
+PAUSE_S = 0.3
+#: How long a fault lasts under which a correct cluster need not serve.
 BRIEF_S = 4.0
-#: The most acquires that a new leader gets to answer before that pause.
-ANSWERS_MAX = 40
+#: The calls a second around a change, while nodes return, and at most.
+BURST_RATES, LOW_RATE, FULL_RATE = (15, 60, 400), 12, 5000
+#: The grants after which an absent node may need a snapshot.
+MANY_GRANTS = 130
 #: A slow disk takes no second fault, and a kill there would lose even the unsynced files of the node's set-up.
 WITH_SLOW_DISKS = (kinds.POWER_CUT, kinds.PARTITION, kinds.PAUSE)
-#: Partitions that leave some route between all nodes.
-PARTIAL_SHAPES = ("one-way", "bridge", "majorities-ring")
 
 
-@dataclass(frozen=True, slots=True)
-class Terrain:
-    """What a walk may act on, and the seconds that the service may take to fail over and to recover."""
-
-    nodes: Sequence[str]
-    failover_s: float
-    recovery_s: float
-    commands: Sequence[str] = ()
-    other_services: Sequence[str] = ()
-    #: Whether any majority is known to suffice. Some services need a majority of the nodes that last served together.
-    fixed_quorum: bool = False
-    #: Whether one node may lead the others. Independent servers are all alike.
-    has_leader: bool = True
+def _now_s() -> float:
+    return asyncio.get_running_loop().time()
 
 
 class Walk:
-    """Runs one `random` fault with `pace: cluster`.
-
-    `on_change` is called before each fault and each healing, and `on_give_up` with the name and the value of the event
-    for a wait that has run out. `on_lull` is told whether there is a lull.
-    """
+    """Runs one `random` fault with `pace: cluster`. Each epoch returns whether the service has kept its promises."""
 
     def __init__(
         self,
@@ -82,251 +63,255 @@ class Walk:
         terrain: Terrain,
         nemesis: Nemesis,
         watch: ServiceWatch,
-        on_change: Callable[[], object],
-        on_give_up: Callable[[str, dict[str, object]], object] = lambda *_: None,
-        on_lull: Callable[[bool], object] = lambda _: None,
+        load: Load,
+        waits: ServiceWaits,
     ) -> None:
         self._spec = spec
         self._terrain = terrain
         self._nemesis = nemesis
         self._watch = watch
-        self._on_change = on_change
-        self._on_give_up = on_give_up
-        self._on_lull = on_lull
-        self._steps_name = str(dict(spec.options).get("steps", kinds.MIXED))
-        self._gait = GAITS[self._steps_name]
+        self._load = load
+        self._waits = waits
         self._stream = f"{seed}/walk"
-        self._draws = random.Random(self._stream)
+        draws = self._draws = random.Random(self._stream)
         self._numbers = itertools.count(1)
-        #: The nodes that steps may hit, starting with the one that has gone longest without a fault.
-        self._queue = list(terrain.nodes)
-        self._draws.shuffle(self._queue)
-        #: When the current steps end, on the event loop's clock, and the longest that a failover has taken.
-        self._end_s = 0.0
-        self._failover_s = BRIEF_S / 2
-        #: The longest that healed nodes have taken to serve again.
-        self._rejoin_s = BRIEF_S
+        steps = str(dict(spec.options).get("steps", kinds.MIXED))
+        decks = DECKS[steps]
+        self._aims, self._shapes = dealt(decks.aims, draws), dealt(decks.shapes, draws)
+        self._restarts, self._ends = dealt(decks.restarts, draws), dealt(decks.ends, draws)
+        self._bursts = dealt(BURST_RATES, draws)
+        self._away_max = minority(len(terrain.nodes))
+        self._chains = decks.chained and terrain.quorum != "shrinks" and self._away_max > 0
+        #: The nodes, starting with the one that has gone longest without a fault.
+        self._queue = draws.sample(terrain.nodes, len(terrain.nodes))
+        #: The faults that keep nodes away, and the plan and the start of every active fault, by its ID.
+        self._away: list[Fault] = []
+        self._began: dict[str, tuple[PlannedFault, float]] = {}
+        #: Whether every node that is not away has served since it returned, and how long each failover took.
+        self._is_settled = False
+        self._failovers_s: list[float] = []
         #: The kinds that have not been drawn yet, and the nodes of which one must be lost to measure a failover.
         self._unused = set(spec.named_kinds)
-        measures = self._steps_name == kinds.FAILOVERS and any(MOVES[kind].part is Part.OUTAGE for kind in self._unused)
-        self._may_lead = set(terrain.nodes if measures and terrain.has_leader else ())
-        #: When each active fault that drops packets began, and until when connections may stay silent after one.
-        self._began_s: dict[str, float] = {}
-        self._silent_until_s = 0.0
+        self._measures = steps == kinds.FAILOVERS and bool(moves.outages(spec.named_kinds))
+        self._may_lead = set(terrain.nodes if self._measures and terrain.has_leader else ())
         #: The tasks that heal the latest background fault, and the latest that has slowed the disks.
         self._background: asyncio.Task[None] | None = None
         self._slow_disks: asyncio.Task[None] | None = None
         self._tasks = asyncio.TaskGroup()
 
-    @property
-    def _brief_s(self) -> float:
-        return max(BRIEF_S, 1.5 * self._failover_s)
-
     async def run(self) -> bool:
         """Walk for the fault's duration, and then wait until every node serves again. Return whether all do."""
-        time = asyncio.get_running_loop().time
         await asyncio.sleep((self._spec.at_ns or 0) / 1e9)
-        serving = await self._recovered()
-        duration_s = self._spec.for_ns / 1e9
-        end_s = time() + duration_s
+        going = await self._settle()
+        end_s = _now_s() + self._spec.for_ns / 1e9
         async with self._tasks:
-            if serving and minority(len(self._queue)) > 1 and self._chance(self._gait.absent):
-                serving = await self._steps_without_one(end_s - duration_s / 3)
-            if serving:
-                serving = await self._steps(end_s)
-        serving = serving and await self._recovered()
-        if self._watch.exited:
-            await self._await_survivors()
+            while going and (_now_s() < end_s or self._owes_measurement()):
+                going = await self._epoch() and not (self._watch.exited or self._load.has_suspect)
+        has_recovery_failed = not (going or self._away or self._is_settled)
+        self._is_settled = False
+        serving = not has_recovery_failed and await self._settle()
+        await self._waits.await_survivors()
         return serving
 
-    async def _await_survivors(self) -> None:
-        """Wait for the nodes that have not exited, for as long as they are a majority. They may need an election."""
-        nodes, gone = self._terrain.nodes, set[str]()
-        while gone != self._watch.exited:
-            gone = set(self._watch.exited)
-            if len(set(nodes) - gone) >= majority(len(nodes)):
-                await self._all_serve(gone, max(self._terrain.recovery_s, self._terrain.failover_s))
+    @property
+    def _failover_s(self) -> float:
+        return statistics.median_low(self._failovers_s or [BRIEF_S / 2])
 
-    async def _steps_without_one(self, end_s: float) -> bool:
-        if (kind := self._kind(Part.OUTAGE)) is None:
-            return True
-        node = self._queue.pop(0)
-        fault = await self._inject(moves.draw(kind, (node,), self._draws))
-        serving = await self._recovered(self._terrain.failover_s) and await self._steps(end_s)
+    def _owes_measurement(self) -> bool:
+        return self._measures and bool(self._may_lead or moves.outages(self._unused))
+
+    async def _settle(self) -> bool:
+        """Let every node return, and wait until all serve."""
+        if self._away or not self._is_settled:
+            await self._let_return(len(self._away))
+            self._is_settled = await self._waits.recovered()
+        return self._is_settled
+
+    # Epochs
+
+    async def _epoch(self) -> bool:
+        kind = self._kind(Part.OUTAGE) if self._measures else self._kind(Part.OUTAGE, Part.HINDRANCE)
+        aim = next(self._aims)
+        shape = next(self._shapes) if kind == kinds.PARTITION and self._away_max else ISOLATED
+        is_outage = kind is not None and MOVES[kind].part is Part.OUTAGE
+        if not (self._chains and is_outage and shape != BRIDGE) and not await self._settle():
+            return False
+        await self._start_background()
+        node = self._victim(aim if shape == ISOLATED else Aim.LEADER)
+        if kind is None:
+            await self._strike(None, node)
+            await self._pause(BRIEF_S / 2)
+            return await self._read_back(self._watch.position)
+        spec = moves.draw(kind, (node,), self._draws)
+        if aim is Aim.ALL and MOVES[kind].several:
+            return await self._interrupt(replace(spec, target=tuple(self._queue)), node, 0)
+        if not (is_outage and self._away_max):
+            return await self._interrupt(spec, node, BRIEF_S)
+        if self._hits_another_service(kind):
+            service = self._draws.choice(self._terrain.other_services)
+            return await self._settle() and await self._interrupt(replace(spec, target=(service,)), node, BRIEF_S)
+        if shape != ISOLATED:
+            return await self._cut_partly(replace(spec, shape=shape), node)
+        await self._take_away(None if aim is Aim.SAME and self._away else spec, node, next(self._restarts))
+        return await self._outlast(next(self._ends))
+
+    def _hits_another_service(self, kind: str) -> bool:
+        can = kind in (kinds.KILL, kinds.PAUSE) and bool(self._terrain.other_services) and not self._measures
+        return can and self._draws.random() < 0.2
+
+    async def _interrupt(self, spec: FaultSpec, node: str, longest_s: float) -> bool:
+        """Run a fault under which a correct cluster need not serve."""
+        fault = await self._strike(spec, node)
+        await self._pause(longest_s)
         await self._heal(fault)
-        self._queue.append(node)
-        return serving
+        self._is_settled = False
+        since = self._watch.position
+        return await self._settle() and await self._read_back(since)
 
-    async def _steps(self, end_s: float) -> bool:
-        """Take steps until `end_s` on the event loop's clock. Return False if the service did not come back."""
-        self._end_s = end_s
-        settled = True
-        while asyncio.get_running_loop().time() < end_s or self._may_lead:
-            await self._pause()
-            await self._step(settled=settled)
-            # Never twice in a row, or the service might not serve at all.
-            if settled and self._chance(self._gait.hasty):
-                settled = False
-                await self._watch.all_serve(self._out(), self._draws.uniform(0, self._rejoin_s / 2))
-            elif await self._recovered():
-                settled = True
-            else:
-                return False
+    async def _cut_partly(self, spec: FaultSpec, node: str) -> bool:
+        """Leave the leader half connected. Such a cut does its harm only if it lasts."""
+        await self._take_away(spec, node, 0 if spec.shape == BRIDGE else next(self._restarts))
+        if spec.shape == BRIDGE and kinds.PAUSE in self._spec.named_kinds:
+            # Both sides call an election meanwhile, and the node between them then gets their requests at once.
+            await self._last(moves.draw(kinds.PAUSE, (node,), self._draws), 1.5 * self._failover_s)
+            self._is_settled = False
+        served = await self._outlast(End.FEW_WRITES)
+        return served and (spec.shape != BRIDGE or await self._settle())
+
+    async def _take_away(self, spec: FaultSpec | None, node: str, restarts: int) -> None:
+        """Begin the new faults, and only then end an old one. Otherwise this node could still update that one's."""
+        earlier = len(self._away)
+        restart = self._restart([other for other in self._present() if other != node or spec is None][:restarts])
+        stall = await self._hold_syncs(restart) or await self._hold_syncs(spec)
+        if (fault := await self._strike(spec, node)) is not None:
+            self._away.append(fault)
+            self._queue.sort(key=lambda name: name == node)
+        crash = None if restart is None else await self._inject(restart)
+        await self._heal(stall)
+        await self._heal(crash)
+        self._is_settled &= crash is None
+        self._away[:earlier] = self._draws.sample(self._away[:earlier], earlier)
+        await self._let_return(len(self._away) - self._away_max)
+
+    def _restart(self, nodes: Sequence[str]) -> FaultSpec | None:
+        kind = next((kind for kind in (kinds.POWER_CUT, kinds.KILL) if kind in self._spec.named_kinds), None)
+        return moves.crash(kind, tuple(nodes)) if kind and nodes else None
+
+    async def _let_return(self, count: int) -> None:
+        self._load.set_rate(LOW_RATE)
+        for _ in range(count):
+            await self._heal(self._away.pop(0))
+            self._is_settled = False
+        self._load.avoid(self._out())
+
+    async def _outlast(self, end: End) -> bool:
+        """Keep the topology until the epoch's end."""
+        if not self._away:  # the fault was skipped
+            return await self._settle()
+        if end is End.EARLY:
+            await self._watch.any_serves(self._out(), self._draws.uniform(0, 1.5 * self._failover_s))
+            self._is_settled = False
+            return True
+        since = self._watch.position
+        if not await self._majority_serves():
+            return False
+        if any(fault.kind == kinds.PARTITION for fault in self._away[-1:]):
+            await asyncio.sleep(self._terrain.lease_s)
+        if not await self._read_back(since):
+            return False
+        if end is End.MANY_WRITES and not self._load.has_suspect:
+            self._load.set_rate(FULL_RATE)
+            await asyncio.gather(self._watch.await_grants(MANY_GRANTS, 3 * BRIEF_S), asyncio.sleep(BRIEF_S / 2))
+            return await self._waits.calls_work(self._watch.serving_nodes(since, self._out()), self._out())
         return True
 
-    async def _step(self, *, settled: bool) -> None:
-        await self._start_background(self._out())
-        node = self._victim()
-        kind = self._kind(Part.OUTAGE) if self._may_lead else self._kind(Part.OUTAGE, Part.HINDRANCE)
+    async def _majority_serves(self) -> bool:
+        fault, began_s = self._away[-1], _now_s()
+        if self._is_settled or self._terrain.quorum == "fixed":
+            served = await self._waits.fails_over(fault, self._out())
+        else:  # the silence must stay within the checker's bound
+            served = await self._waits.may_serve(fault, self._out(), self._terrain.recovery_s * 2 / 3)
+            if not served:
+                return await self._repeat_after_recovery()
+        self._failovers_s.append(_now_s() - began_s)
+        return served
+
+    async def _repeat_after_recovery(self) -> bool:
+        plans = [self._began[fault.id][0] for fault in self._away]
+        if not await self._settle():
+            return False
+        for planned in plans:
+            if (fault := await self._inject(planned.spec, planned.stream)) is not None:
+                self._away.append(fault)
+        self._load.avoid(self._out())
+        return not self._away or await self._waits.fails_over(self._away[-1], self._out())
+
+    async def _read_back(self, since: int) -> bool:
+        """Ask each node that has served since this history position for the keys of earlier epochs."""
+        watch, out = self._watch, self._out()
+        self._load.burst(LOW_RATE)
+        self._is_settled = await watch.until(lambda: not watch.silent_nodes(since, out), BRIEF_S)
+        if not (serving := watch.serving_nodes(since, out)):
+            return True
+        self._load.read_back(serving)
+        await watch.until(lambda: not self._load.is_reading, 2 * BRIEF_S)
+        return await self._waits.calls_work(serving, out)
+
+    # Faults
+
+    async def _strike(self, spec: FaultSpec | None, node: str) -> Fault | None:
+        """Inject an epoch's fault during a burst of writes, and perhaps during an operation of its node."""
         self._may_lead = set() if node == self._watch.leader else self._may_lead - {node}
+        rate = next(self._bursts)
+        self._load.burst(rate)
         async with asyncio.TaskGroup() as group:
             if (operation := self._operation(node)) is not None:
                 group.create_task(self._last(operation, 0))
-                await self._pause()
-            if kind is None:
-                return
-            fault = await self._inject(self._aimed(kind, node))
-        if fault is None:
-            return
-        served = await self._outlast(fault, settled=settled)
-        if served and self._is_clean_outage(fault) and self._chance(self._gait.relay):
-            await self._relay(fault)
-        else:
-            await self._heal(fault)
-
-    async def _outlast(self, fault: Fault, *, settled: bool) -> bool:
-        """Wait while the fault lasts. Return whether the other nodes have served meanwhile."""
-        out = self._out(fault)
-        left = [node for node in self._terrain.nodes if node not in out]
-        cut_short = MOVES[fault.kind].part is Part.OUTAGE and self._chance(self._gait.cut_short)
-        if len(left) < majority(len(self._terrain.nodes)) or cut_short:
-            # A restart itself lasts into the election, and a brief one leaves time for more.
-            await self._pause(self._draws.choice((0, PAUSE_S)) if _is_crash(fault.kind) else self._failover_s)
-            return False
-        must_serve = (settled or self._terrain.fixed_quorum) and self._is_clean_outage(fault)
-        time = asyncio.get_running_loop().time
-        began_s = time()
-        served = await (self._fails_over(fault) if must_serve else self._others_serve(fault, self._brief_s))
-        if served and must_serve:
-            self._failover_s = max(self._failover_s, time() - began_s)
-        await (self._let_answer() if self._is_clean_outage(fault) else self._pause(BRIEF_S))
-        return served
-
-    async def _let_answer(self) -> None:
-        """Let the nodes that serve answer for recent keys, while the one that is out falls behind."""
-        self._on_lull(False)
-        await self._watch.await_acquires(self._draws.randint(0, ANSWERS_MAX), BRIEF_S)
-        # Mostly it misses a few writes. Sometimes it misses so many that it needs a snapshot, or leases end.
-        await self._pause(BRIEF_S if self._chance(0.15) else PAUSE_S)
-
-    async def _fails_over(self, fault: Fault) -> bool:
-        """Return whether the nodes outside the fault serve, as they must."""
-        return await self._others_serve(fault, self._terrain.failover_s, NO_FAILOVER)
-
-    async def _others_serve(self, fault: Fault, within_s: float, otherwise: str = NO_SERVICE) -> bool:
-        served = await self._watch.any_serves(self._out(fault), within_s)
-        if not served:
-            self._give_up(otherwise, Wait(round(1000 * within_s), fault.targets, kind=fault.kind), self._out(fault))
-        return served and not self._watch.exited
-
-    def _give_up(self, event: str, wait: Wait, out: set[str]) -> None:
-        if self._watch.exited <= out:  # otherwise an exit has cut the wait short
-            self._on_give_up(event, wait.to_value())
-
-    async def _crash_others(self, out: set[str]) -> None:
-        """Crash and restart one or all of the nodes that are not out."""
-        crashes = list(filter(_is_crash, self._spec.named_kinds))
-        others = tuple(node for node in self._queue if node not in out)
-        if crashes and others:
-            order = list(self._queue)
-            victims = others[:1] if self._chance(0.5) else others
-            await self._last(moves.draw(self._draws.choice(crashes), victims, self._draws), 0)
-            self._queue = order  # they still have the latest writes, so they go next
-
-    async def _regrouped(self, fault: Fault) -> bool:
-        """Return whether the nodes outside the fault serve, some of which have only just returned."""
-        if self._terrain.fixed_quorum:
-            served = await self._fails_over(fault)
-        else:  # they may rightly never serve, so their silence must stay within bounds
-            patience_s = min(self._terrain.failover_s / 2, self._brief_s + self._rejoin_s)
-            served = await self._others_serve(fault, patience_s)
-        if served and len(self._queue) - 1 > majority(len(self._terrain.nodes)):  # that did not need the returning node
-            await self._watch.all_serve(self._out(fault), self._rejoin_s)
-        await self._let_answer()
-        return served
-
-    async def _relay(self, first: Fault) -> None:
-        """Take further nodes away in turn, until the first has had to lead or for longer, and heal them all."""
-        time = asyncio.get_running_loop().time
-        fault = first
-        turns = 2
-        while turns > 0 or (time() < self._end_s and self._chance(self._gait.relay)):
-            turns -= 1
-            if (following := await self._hand_over(fault)) is None:
-                return
-            fault = following
-            if not await self._regrouped(fault):
-                break
-        await self._heal(fault)
-
-    async def _hand_over(self, previous: Fault) -> Fault | None:
-        """Take the next node of a relay away, let the previous one return, and return the new fault."""
-        await self._start_background(self._out(previous))
-        leader = self._watch.leader
-        if leader not in previous.targets and self._chance(self._gait.leader):
-            self._queue.sort(key=lambda node: node != leader)
-        spec = moves.draw(self._kind(Part.OUTAGE) or previous.kind, (self._queue[0],), self._draws)
-        # Before the healing, or this node could still update the one that returns.
-        fault = await self._inject(spec)
-        if self._chance(self._gait.regroup):
-            await self._crash_others(self._out(previous) | self._out(fault))
-        await self._heal(previous)
+            await self._pause(PAUSE_S if self._chains else 1)
+            fault = None if spec is None else await self._inject(spec)
+        self._load.burst(rate)
+        await self._pause()
+        self._load.set_rate(LOW_RATE)
         return fault
 
-    def _victim(self) -> str:
-        other = self._draws.choice([node for node in self._queue if node in self._may_lead] or self._queue)
-        leader = self._watch.leader
-        return leader if self._chance(self._gait.leader) and leader is not None and leader in self._queue else other
-
-    def _aimed(self, kind: str, node: str) -> FaultSpec:
-        """Return the fault of a step: mostly on this node alone."""
-        draws = self._draws
-        count = len(self._terrain.nodes)
-        spec = moves.draw(kind, (node,), draws)
-        if self._steps_name == kinds.FAILOVERS:
-            return spec
-        if kind in (kinds.KILL, kinds.PAUSE) and self._terrain.other_services and self._chance(0.2):
-            return replace(spec, target=(draws.choice(self._terrain.other_services),))
-        if MOVES[kind].several and self._chance(self._gait.wide):
-            size = count if self._chance(self._gait.total) else draws.choice((max(2, minority(count)), majority(count)))
-            others = [other for other in self._queue if other != node]
-            return replace(spec, target=(node, *others[: size - 1]))
-        if kind == kinds.PARTITION and self._chance(self._gait.wide):
-            shape = draws.choice([name for name in PARTIAL_SHAPES if SHAPES[name].nodes_min <= count])
-            return replace(spec, shape=shape, target=spec.target if SHAPES[shape].targets else None)
-        return spec
+    def _victim(self, aim: Aim) -> str:
+        present = self._present()
+        unmeasured = [node for node in present if node in self._may_lead]
+        leader = next((node for node in present if node == self._watch.leader), (unmeasured or present)[0])
+        others = [node for node in present if node != leader]
+        return self._draws.choice(others) if aim is Aim.OTHER and others else leader
 
     def _operation(self, node: str) -> FaultSpec | None:
         kind = self._kind(Part.OPERATION)
-        if kind is None or self._chance(0.3):
+        if kind is None or not self._is_settled or self._draws.random() < 0.3:
             return None
         if kind != kinds.COMMAND:
             return moves.draw(kind, (node,), self._draws)
         return moves.draw(kind, (node,), self._draws, name=self._draws.choice(self._terrain.commands))
 
-    async def _start_background(self, out: set[str]) -> None:
-        """Let a background fault take effect before the step's own fault can take its node away."""
-        kind = self._kind(Part.BACKGROUND)
-        if kind is None or not (self._background is None or self._background.done()):
+    async def _start_background(self) -> None:
+        """Let a background fault take effect before the epoch's own fault can take its node away."""
+        is_active = self._background is not None and not self._background.done()
+        if is_active or (self._away and self._draws.random() < 0.7):
             return
-        nodes = tuple(node for node in self._queue if node not in out)
-        if not MOVES[kind].several:
-            nodes = nodes[:1] if (victim := self._victim()) in out else (victim,)
-        fault = await self._inject(moves.draw(kind, nodes, self._draws))
-        self._background = self._tasks.create_task(self._heal_after(fault, self._draws.uniform(1, self._brief_s)))
+        if (kind := self._kind(Part.BACKGROUND)) is None:
+            return
+        nodes = self._present() if MOVES[kind].several else [self._victim(self._draws.choice((Aim.LEADER, Aim.OTHER)))]
+        spec = moves.draw(kind, tuple(nodes), self._draws)
+        if kind == kinds.CLIENT_KILL and (waiter := await self._waiter()) is not None:
+            spec = replace(spec, target=(client_name(waiter),))
+        fault = await self._inject(spec)
+        seconds = self._draws.uniform(1, max(BRIEF_S / 2, 1.5 * self._failover_s))
+        self._background = self._tasks.create_task(self._heal_after(fault, seconds))
         if kind == kinds.DISK_SLOW:
             self._slow_disks = self._background
-        await self._pause(2 * PAUSE_S)
+        await self._pause(1)
+
+    async def _waiter(self) -> int | None:
+        """Return a client whose request has had time to reach a lock's queue."""
+        await self._watch.until(lambda: self._load.waiter() is not None, BRIEF_S)
+        await asyncio.sleep(PAUSE_S)
+        return self._load.waiter()
 
     async def _last(self, spec: FaultSpec, seconds: float) -> None:
         await self._heal_after(await self._inject(spec), seconds)
@@ -335,75 +320,53 @@ class Walk:
         await asyncio.sleep(seconds)
         await self._heal(fault)
 
-    async def _inject(self, spec: FaultSpec) -> Fault | None:
+    async def _inject(self, spec: FaultSpec, stream: str | None = None) -> Fault | None:
         if self._slow_disks is not None and spec.fault not in WITH_SLOW_DISKS:
             await self._slow_disks
         number = next(self._numbers)
-        began_s = asyncio.get_running_loop().time()
-        self._on_change()
-        fault = await self._nemesis.inject(PlannedFault(f"w{number}", spec, 0, 0, f"{self._stream}/{number}"))
-        if fault is not None and traits(fault.kind).effect is Effect.LOSES_PACKETS:
-            self._began_s[fault.id] = began_s
-        if fault is not None and MOVES[fault.kind].part is Part.OUTAGE:
-            self._queue.sort(key=lambda node: node in fault.targets)
+        began_s = _now_s()
+        planned = PlannedFault(f"w{number}", spec, 0, 0, stream or f"{self._stream}/{number}")
+        fault = await self._nemesis.inject(planned)
+        if fault is not None:
+            self._began[fault.id] = planned, began_s
         return fault
+
+    async def _hold_syncs(self, spec: FaultSpec | None) -> Fault | None:
+        """Stall the disks that are about to lose power. A write is unsynced for too short a time to hit by chance."""
+        if spec is None or spec.fault != kinds.POWER_CUT or "before" in spec.given():
+            return None
+        if not self._is_settled or kinds.DISK_STALL not in self._spec.named_kinds:
+            return None
+        stall = await self._inject(FaultSpec(kinds.DISK_STALL, spec.target))
+        self._load.burst(LOW_RATE)
+        await asyncio.sleep(1)
+        return stall
 
     async def _heal(self, fault: Fault | None) -> None:
         if fault is not None:
-            self._on_change()
-            is_slow = self._rejoin_s > BRIEF_S  # its nodes would take several times as long under load
-            if MOVES[fault.kind].part is Part.OUTAGE and (is_slow or self._chance(self._gait.lull)):
-                self._on_lull(True)
             await self._nemesis.heal(fault)
-            # TCP doubles its pauses, so a connection may stay silent for as long again as it was cut.
-            now_s = asyncio.get_running_loop().time()
-            self._silent_until_s = max(self._silent_until_s, 2 * now_s - self._began_s.pop(fault.id, now_s))
+            _, began_s = self._began.pop(fault.id)
+            if traits(fault.kind).effect is Effect.LOSES_PACKETS:
+                self._waits.note_cut(_now_s() - began_s)
 
-    async def _recovered(self, failover_s: float = 0) -> bool:
-        """Return whether all nodes serve again in time, apart from one that stays out."""
-        served = await self._all_serve(self._out(), max(self._terrain.recovery_s, failover_s))
-        return served and not self._watch.exited
+    def _out(self) -> set[str]:
+        """Return the nodes that are away. The node in the middle of a bridge is not."""
+        return {node for fault in self._away if fault.detail.get("shape") != BRIDGE for node in fault.targets}
 
-    async def _all_serve(self, out: set[str], within_s: float) -> bool:
-        time = asyncio.get_running_loop().time
-        began_s = time()
-        since = self._watch.position
-        within_s += max(0, self._silent_until_s - began_s)
-        served = await self._watch.all_serve(out, within_s)
-        if not served:
-            silent = tuple(self._watch.silent_nodes(since, out))
-            self._give_up(NO_RECOVERY, Wait(round(1000 * within_s), silent, without=tuple(sorted(out))), out)
-        self._rejoin_s = max(self._rejoin_s, time() - began_s)
-        return served
-
-    def _out(self, fault: Fault | None = None) -> set[str]:
-        """Return the node that stays out, if any, and the fault's targets."""
-        absent = set(self._terrain.nodes) - set(self._queue)
-        return absent if fault is None else absent.union(fault.targets)
-
-    def _is_clean_outage(self, fault: Fault) -> bool:
-        if fault.detail.get("shape") in PARTIAL_SHAPES or not set(fault.targets) <= set(self._terrain.nodes):
-            return False
-        return MOVES[fault.kind].part is Part.OUTAGE
+    def _present(self) -> Sequence[str]:
+        out = self._out()
+        return [node for node in self._queue if node not in out]
 
     def _kind(self, *parts: Part) -> str | None:
-        """Draw a kind with one of these parts. Each comes once before any is repeated, since steps may be few."""
+        """Draw a kind with one of these parts. Outside a chain, each comes once before any is repeated."""
         found = [kind for kind in self._spec.named_kinds if MOVES[kind].part in parts]
         if not found:
             return None
-        found = [kind for kind in found if kind in self._unused] or found
+        if not (self._chains and Part.OUTAGE in parts):
+            found = [kind for kind in found if kind in self._unused] or found
         (kind,) = self._draws.choices(found, [MOVES[kind].weight for kind in found])
         self._unused.discard(kind)
         return kind
 
-    def _chance(self, share: float) -> bool:
-        return self._draws.random() < share
-
     async def _pause(self, longest_s: float = PAUSE_S) -> None:
-        """Wait at full load for the next action."""
-        self._on_lull(False)
         await asyncio.sleep(self._draws.uniform(0, longest_s))
-
-
-def _is_crash(kind: str) -> bool:
-    return kind in (kinds.KILL, kinds.POWER_CUT)

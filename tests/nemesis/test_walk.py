@@ -3,7 +3,6 @@
 import asyncio
 import itertools
 from dataclasses import replace
-from functools import partial
 
 import pytest
 
@@ -12,14 +11,16 @@ from cluster.places.sim.loop import VirtualLoop
 from fencepost.runs import event_loop
 from nemesis.injector import Fault
 from nemesis.spec import FaultSpec, validate
+from nemesis.walk.load import OtherLoad
 from nemesis.walk.moves import MOVES
+from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
-from nemesis.walk.walk import Terrain, Walk
+from nemesis.walk.walk import LOW_RATE, Walk
 
 PATIENCE_S = 100
 
 
-class Cluster:
+class Cluster(OtherLoad):
     """Stands for the nemesis and the clients. With `shrinks`, a quorum is a majority of the nodes that last served."""
 
     def __init__(self, size=3, failover_s=1, *, shrinks=False, survives=10**6, exits=False, probed=False):
@@ -29,11 +30,22 @@ class Cluster:
         #: For each fault, its nodes and those that were already out.
         self.strikes = []
         self.given_up = []
+        #: For each read-back, the nodes that were asked and those that were up.
+        self.asked = []
         #: The leader, which the walk learns if it is `probed`, and who that was at each fault.
         self.probed, self.leader, self.leaders = probed, None, []
         #: Whether there is a lull, and whether there was one at each fault and at each healing.
         self.lull, self.struck_in_lull, self.healed_in_lull = False, [], []
         self.changed_s = self.served_s = self.silence_s = self.now_s = 0
+
+    def set_rate(self, rate):
+        self.lull = rate is not None and rate <= LOW_RATE
+
+    def burst(self, rate):
+        self.lull = False
+
+    def read_back(self, nodes):
+        self.asked.append((set(nodes), set(self.nodes).difference(*self.active.values())))
 
     async def inject(self, planned):
         spec = planned.spec
@@ -77,8 +89,8 @@ class Cluster:
             clients = asyncio.create_task(self.serve(watch))
             spec = FaultSpec("random", for_ns=seconds * 10**9, options=(("kinds", tuple(kinds)), ("steps", steps)))
             terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",), **terms)
-            hooks = lambda: None, lambda *event: self.given_up.append(event), partial(setattr, self, "lull")
-            await Walk(spec, seed, terrain, self, watch, *hooks).run()
+            waits = ServiceWaits(terrain, watch, self, lambda *event: self.given_up.append(event))
+            await Walk(spec, seed, terrain, self, watch, self, waits).run()
             clients.cancel()
 
         event_loop.run(run(), VirtualLoop)
@@ -92,14 +104,30 @@ def test_the_service_sets_the_pace():
     assert any(len(group) == 2 for group in slow.groups)
 
 
-def test_faults_meet_the_full_load_and_most_nodes_return_in_a_lull():
-    cluster = Cluster().walked(seconds=300)
+def test_faults_meet_a_burst_and_nodes_return_under_little_load():
+    cluster = Cluster().walked(("partition",), seconds=300)
     assert not any(cluster.struck_in_lull)
-    assert 0.5 < sum(cluster.healed_in_lull) / len(cluster.healed_in_lull) < 1
+    assert all(cluster.healed_in_lull)
 
 
-def test_nodes_that_are_slow_to_return_always_get_a_lull():
-    assert all(Cluster(failover_s=10).walked(seconds=600).healed_in_lull)
+@pytest.mark.parametrize("size", [3, 5])
+def test_a_bare_majority_is_asked_through_each_of_its_nodes(size):
+    asked = Cluster(size).walked().asked[2:]
+    assert len(asked) > 10
+    assert all(nodes == up and len(up) == size // 2 + 1 for nodes, up in asked)
+
+
+def test_no_fault_follows_a_suspect_key():
+    class Damaged(Cluster):
+        def read_back(self, nodes):
+            self.has_suspect, self.faults_then = True, len(self.specs)
+
+    cluster = Damaged().walked(seconds=1000)
+    assert (len(cluster.specs), cluster.now_s < 30) == (cluster.faults_then, True)
+
+
+def test_a_cut_outlasts_the_failover_and_the_lease():
+    assert len(Cluster(failover_s=5).walked(("partition",), 60, steps="relays", lease_s=15).specs) == 3
 
 
 def test_a_relay_keeps_hitting_the_node_with_the_latest_writes_without_a_probe():
@@ -128,7 +156,7 @@ def test_a_rare_kind_takes_few_steps_from_a_frequent_one():
 def test_the_seed_decides_the_faults():
     first, again, other = (Cluster().walked(seed=seed).specs for seed in (1, 1, 2))
     assert first == again != other
-    assert {len(spec.target) for spec in Cluster().walked(seconds=600).specs} == {1, 2, 3}
+    assert {len(spec.target) for spec in Cluster().walked(steps="crashes").specs} == {1, 3}
 
 
 def test_each_majority_serves_in_turn_without_a_recovery_between_them():
@@ -150,25 +178,32 @@ def test_most_relays_bring_the_first_node_back_to_an_election():
     assert sum(on_leader) > 0.75 * len(on_leader) > 10
 
 
-def test_one_of_five_nodes_may_stay_out_for_many_steps():
-    runs = [Cluster(5).walked(seed=seed) for seed in range(6)]
-    assert any(len(set().union(*run.groups[1:12])) == 4 for run in runs)
+def test_one_of_five_nodes_may_stay_away_for_several_epochs():
+    groups = Cluster(5).walked().groups
+    assert any(len(set().union(*groups[start : start + 4])) == 4 for start in range(len(groups) - 4))
 
 
-def test_a_quorum_that_shrinks_is_not_waited_for():
-    assert max(Cluster(shrinks=True).walked(seed=seed).silence_s for seed in range(5)) < PATIENCE_S / 4
+@pytest.mark.parametrize(("quorum", "events"), [(None, {"no-service"}), ("shrinks", set()), ("fixed", {"no-failover"})])
+def test_a_quorum_that_shrinks_is_a_stall_only_if_it_was_promised_to_be_fixed(quorum, events):
+    cluster = Cluster(shrinks=True).walked(("partition",), steps="relays", quorum=quorum)
+    assert {event for event, _ in cluster.given_up} == events
+    assert (cluster.silence_s < PATIENCE_S) == (quorum != "fixed")
 
 
-def test_a_majority_that_was_promised_to_serve_is_waited_for_until_its_silence_is_a_violation():
-    assert Cluster(shrinks=True).walked(fixed_quorum=True).silence_s >= PATIENCE_S
+@pytest.mark.parametrize("quorum", [None, "fixed"])
+def test_a_majority_that_stalls_even_after_a_recovery_keeps_its_fault_for_a_second_wait(quorum):
+    class NeedsAllNodesLater(Cluster):
+        async def inject(self, planned):
+            self.failover_s = 10**6 if len(self.specs) >= 3 else 1
+            return await super().inject(planned)
 
+        async def heal(self, fault):
+            await super().heal(fault)
+            self.failover_s = self.failover_s if self.active else 1
 
-@pytest.mark.parametrize(("shrinks", "fixed_quorum"), [(False, True), (True, False), (True, True)])
-def test_only_a_majority_that_had_to_serve_and_did_not_is_a_stall(shrinks, fixed_quorum):
-    events = {event for event, _ in Cluster(shrinks=shrinks).walked(fixed_quorum=fixed_quorum).given_up}
-    assert ("no-failover" in events) == (shrinks and fixed_quorum)
-    assert ("no-service" in events) == (shrinks and not fixed_quorum)
-    assert "no-recovery" not in events
+    cluster = NeedsAllNodesLater().walked(("partition",), 1000, steps="relays", quorum=quorum)
+    assert [value.get("again") for event, value in cluster.given_up if event == "no-failover"] == [None, True]
+    assert cluster.silence_s > 2 * PATIENCE_S
 
 
 @pytest.mark.parametrize("exits", [False, True])
@@ -181,9 +216,11 @@ def test_a_dead_cluster_ends_the_walk_once_the_silence_of_its_living_nodes_is_on
 
 @pytest.mark.parametrize("size", [3, 5])
 def test_every_kind_is_drawn_with_valid_targets_and_options(size):
-    cluster = Cluster(size, failover_s=0).walked(MOVES, seconds=900)
+    cluster = Cluster(size, failover_s=0).walked(MOVES, seconds=120, steps="single").walked(MOVES)
     assert {spec.fault for spec in cluster.specs} == set(MOVES)
-    timed = {replace(spec, at_ns=0, for_ns=10**9) for spec in cluster.specs}
+    # A file names a bridge of three nodes by its cuts.
+    named = (spec for spec in cluster.specs if (size, spec.shape) != (3, "bridge"))
+    timed = {replace(spec, at_ns=0, for_ns=10**9) for spec in named}
     assert not [problem for spec in timed for problem in validate(spec, cluster.nodes, 10**11)]
 
 

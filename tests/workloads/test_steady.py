@@ -6,7 +6,6 @@ from dataclasses import replace
 import pytest
 
 import checker
-from checker.history import NEMESIS, Event
 from cluster.systems.base import Outcome
 from tests.workloads.simulate import simulate
 from tests.workloads.virtual import MS, LockService, S, invokes, well_formed
@@ -34,23 +33,60 @@ def test_lost_grants_choke_neither_the_fresh_keys_nor_the_contended_ones():
     assert max(nodes.values()) == 3
 
 
-@pytest.mark.parametrize(("rate", "lull"), [(30, steady.LULL_RATE_MIN), (200, 40), (2000, steady.LULL_RATE)])
-def test_a_lull_has_a_share_of_the_achieved_rate_and_the_full_rate_returns_at_once(rate, lull):
-    signals = [(2 * S, steady.LULL), (6 * S, steady.SURGE)]
+NODES = "n1", "n2", "n3"
 
-    class Signalled(steady.Steady):
-        def op(self, ctx):
-            if signals and ctx.time >= signals[0][0]:
-                self.update(ctx, Event(0, 0, NEMESIS, "info", "signal", value={"name": signals.pop(0)[1]}))
-            return super().op(ctx)
 
-    history = simulate(Signalled(replace(SPEC, rate=rate), 1, 8 * S), LockService(0), threads=SPEC.clients)
+class Walked(steady.Steady):
+    """Has an epoch every two seconds. `orders` is called with itself and the time (ns) before each poll."""
 
-    def per_second(start_s, end_s):
-        return sum(start_s <= one.time / S < end_s for one in invokes(history)) / (end_s - start_s)
+    def __init__(self, spec=SPEC, orders=lambda *_: None):
+        super().__init__(replace(spec, rate=30), 1, 30 * S)
+        self.follow_walk(trusts_leases=True)
+        self.orders, self.next_ns, self.threads = orders, 2 * S, spec.clients
 
-    assert per_second(2.5, 6) == pytest.approx(lull, rel=0.4)
-    assert per_second(6.1, 7) == pytest.approx(per_second(1, 2), rel=0.4)
+    def op(self, ctx):
+        self.orders(self, ctx.time)
+        if ctx.time >= self.next_ns and not self.is_reading:
+            self.next_ns = ctx.time + 2 * S
+            self.burst(30)
+            self.read_back(NODES)
+        return super().op(ctx)
+
+    def history(self, respond):
+        return simulate(self, respond, threads=self.threads, nodes=NODES)
+
+
+@pytest.mark.parametrize("loses_releases", [False, True])
+def test_a_released_key_that_stays_taken_is_suspect(loses_releases):
+    service, load = LockService(0), Walked()
+    load.history(
+        lambda call, now: (MS, Outcome("ok")) if loses_releases and call.op.f == "release" else service(call, now)
+    )
+    assert load.has_suspect == loses_releases
+
+
+@pytest.mark.parametrize(("outcome", "crashes", "suspect"), [("fail", 0, True), ("fail", 1, False), ("info", 0, False)])
+def test_a_key_whose_acquire_certainly_failed_must_be_free_unless_its_node_crashed(outcome, crashes, suspect):
+    service, load = LockService(0), Walked(orders=lambda load, _: load.ledger.note_crash(NODES * crashes))
+
+    def respond(call, now):
+        answer = service(call, now)
+        is_write = call.op.f == "acquire" and call.op.thread >= SPEC.clients // 3
+        return (S, Outcome(outcome, error="timeout")) if is_write and S < now < 2 * S else answer
+
+    load.history(respond)
+    assert load.has_suspect == suspect
+
+
+def test_holders_at_a_node_that_is_away_only_renew_and_check():
+    spec = replace(SPEC, asks=("renew", "lost"), lease_ms=3000)
+    service, answers = LockService(0), {"renew": (MS, Outcome("ok")), "lost": (MS, Outcome("fail", error="held"))}
+    load = Walked(spec, lambda load, now: now > S and load.avoid(["n1"]))
+    load.read_back = lambda _: None
+    history = load.history(lambda call, now: answers.get(call.op.f) or service(call, now))
+    later = [one for one in invokes(history) if one.process == 6 and 5 * S < one.time < 20 * S]
+    assert {"renew", "lost"} <= {one.f for one in later}
+    assert not [one for one in grants(history, 5, 20) if one.process == 6]
 
 
 def test_the_clients_of_a_dead_node_keep_calling_without_spinning():

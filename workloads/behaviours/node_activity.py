@@ -36,10 +36,6 @@ class NodeActivity:
             return False
         return len([began for began in self.calls_ns.values() if now - began < STUCK_NS]) >= allowed
 
-    @property
-    def answers_per_s(self) -> float:
-        return 1e9 / max(1, self._gap_ns)
-
     def note_call(self, client: int, now: int) -> None:
         self.clients.add(client)
         self.calls_ns[client] = now

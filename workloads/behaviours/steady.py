@@ -1,19 +1,16 @@
-"""The workload `steady`: load that keeps flowing through any faults, and that exposes what they have lost.
+"""The workload `steady`: load that keeps flowing through any faults, and that reads back what it wrote.
 
 With a fixed set of keys, each call of unknown outcome may block one for a lease, until nearly all acquires are refused.
 So here a key is dropped at its first error. The clients have two roles:
 
 - *Writers* take a fresh key in each turn, and release it after their next grant. A failover is likeliest to lose the
   last grants before it, and a returning node the first ones after it. So the writers keep those on both sides of each
-  silence of their node, for `hold` or until newer ones need the room, and renew them.
-- *Rivals*, the first third of the clients, contend for `keys` keys. They also challenge the kept locks, and return to
-  keys that were released. After a silence another node may lead, so they ask for some of both at once. In the end
-  every kept lock is challenged through every node.
+  silence of their node, for `hold` or until newer ones need the room. They renew and check them.
+- *Rivals* contend for `keys` keys. If `hold` outlasts the lease, they also play `lease_scripts`.
 
-Many services replicate even a refused acquire. On a node that has lost the grant, that acquire takes the key, and every
-later challenge is refused there too. So some kept locks are *spared* for a silence or two, until such a node may lead.
-
-If a rival wins a kept lock, which may have expired, its writer releases late. That must not free it for a third client.
+A *read-back* asks for the keys of the `key_ledger`: a held one through each node, and a free one through one node,
+since that grant would repair the others. A walk of faults orders one in each epoch. Without a walk, a node is asked
+when its silence ends. A free key that keeps being refused is *suspect*, and the final phase demands it.
 
 With `overrun`, writers abandon that share of their kept locks, one each at most, so that a later run can demand them.
 They also leave that share of their failed releases at that, as most applications do, instead of repeating them.
@@ -32,96 +29,55 @@ from __future__ import annotations
 
 import itertools
 import random
-from collections import defaultdict, deque
-from dataclasses import dataclass, field
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
-from checker.error_reasons import GAVE_UP
+from checker.bounds import REFUSALS_MIN
+from checker.error_reasons import GAVE_UP, NOT_CONNECTED
 from checker.history import Event
+from checker.operations import LOST
+from workloads.behaviours.key_ledger import KeyLedger
+from workloads.behaviours.lease_scripts import CAST, WAITER, LeaseScripts
 from workloads.behaviours.node_activity import NodeActivity
+from workloads.behaviours.steady_client import KEPT_MAX, Client, Hold, Request
 from workloads.generators.client_state_machine import NS_PER_MS, OBSERVATIONS, names
 from workloads.generators.generator import Answer, Context, Generator, Op, Wait
+from workloads.script_thread_mapping import STEP
 from workloads.spec import WorkloadSpec
 
 KIND = "steady"
-#: Signals: a fault is about to begin or to end; no more faults follow, and every node serves; the time for recovery
-#: is over. The last two end the workload.
+#: Signals: a fault begins or ends; no more faults follow, and every node serves; the time for recovery is over. The
+#: last two end the workload.
 FAULTS_CHANGE, ROLL_CALL, FAULTS_OVER = "faults.change", "faults.roll-call", "faults.over"
-#: Signals: nodes are returning, so no fault is near; the next may come at any moment.
-LULL, SURGE = "faults.lull", "faults.surge"
-#: A lull has this share of the calls that the service answers at full load, within these calls a second.
-LULL_SHARE, LULL_RATE_MIN, LULL_RATE = 0.2, 20, 100
+#: The names of a read-back's calls.
+MUST_BE_HELD, MUST_BE_FREE = QUESTIONS = "must-be-held", "must-be-free"
 
 #: Without this rest after an error, the clients of a dead node would take the CPU from the others.
 BACKOFF_MS = 100, 700
-#: How late an idle client may notice that a release or a renewal is due.
+#: How late an idle client may notice that a renewal or a request is due.
 IDLE_NS = 100 * NS_PER_MS
-#: The locks that one writer keeps. Each may take a connection from a small pool.
-KEPT_MAX = 3
-#: How many of a node's grants are kept on each side of a silence, and how many keys it is then asked for.
-KEPT_PER_SILENCE, ASKED_PER_SILENCE = 2, 12
-#: The most silences of its node for which a lock is spared. In a relay, a node leads two failovers after its fault.
-SPARED_MAX = 2
-#: The share of the other grants that are kept.
-KEPT_SHARE = 0.005
+#: How many of a node's grants are kept on each side of a silence, and the share of the other grants that are.
+KEPT_PER_SILENCE, KEPT_SHARE = 2, 0.005
 #: The longest hold of a contended key.
 CONTENDED_NS = 40 * NS_PER_MS
-#: How long a rival holds a kept lock that it has won: enough for the late release and another challenge.
-SUPERSEDING_NS = 1000 * NS_PER_MS
-#: How long the last challenges may take. Those of a blocking lock end only with the release.
+#: The pause before a failed renewal or a refused question is repeated.
+RETRY_NS = 1000 * NS_PER_MS
+#: How long the last questions may take. Those of a blocking lock end only with the release.
 CHALLENGES_NS = 2000 * NS_PER_MS
-#: How many released keys are remembered.
-RELEASED_MAX = 50
 #: A lock that lasts as long as its client is blocked until a release gets through.
 RELEASES_MAX = 3
 
 
 @dataclass(slots=True, eq=False)
-class _Hold:
-    client: _Client
-    key: str
-    grant: dict[str, Any]
-    granted_ns: int
-    release_ns: int
-    renew_ns: int | None = None
-    releases: int = 0
-    #: Whether a rival has been granted its key.
-    is_superseded: bool = False
-    #: How many more silences of its node precede its first challenge.
-    spared: int = 0
-
-
-@dataclass(slots=True)
-class _Client:
-    is_rival: bool
-    #: When it made its last acquire, and how many mean intervals it waits for the next.
-    turn_ns: int = 0
-    intervals: float = 0
-    #: When it may make its next call of any kind, and until when it was found to have none to make.
-    rested_ns: int = 0
-    idle_ns: int = 0
-    holds: list[_Hold] = field(default_factory=list)
-    #: A writer's last grant, which it has not yet decided to keep or to release.
-    latest: _Hold | None = None
-    #: The keys of the calls that have failed since it last got an answer.
-    failed: set[str | None] = field(default_factory=set)
-    calling: bool = False
-    #: The key and the wait of its latest call.
-    key: str | None = None
-    wait_ms: int | None = None
-    calls: int = 0
-    node: _Node | None = None
-    has_abandoned: bool = False
-    #: Whether it has yet to be granted a lock in the roll call, and whether it has tried.
-    awaited: bool = False
-    answering: bool = False
-
-
-@dataclass(slots=True, eq=False)
 class _Node(NodeActivity):
-    #: How many of its next grants are kept, and the keys that its rivals ask for next.
+    #: How many of its next grants are kept, and the acquires that its clients make next.
     to_keep: int = 1
-    questions: list[str] = field(default_factory=list)
+    requests: list[Request] = field(default_factory=list)
+    #: When a call first failed since its last answer.
+    failed_ns: int | None = None
 
 
 class Steady:
@@ -131,100 +87,212 @@ class Steady:
         self._end_ns = time_limit_ns
         self._limit_ns = time_limit_ns
         self._ending = False
+        self._questions_end_ns = 0
         self._rate = spec.rate
+        self._lease_ns = spec.lease_ms * NS_PER_MS
+        self._renewal_interval_ns = self._lease_ns // 3
         # Runs with other seeds may have left locks on the same servers.
         tag = f"{self._draws.getrandbits(32):08x}"
         self._fresh = (f"{spec.prefix}s{tag}-{number}" for number in itertools.count(1))
         self._contended = [next(self._fresh) for _ in range(spec.keys)]
-        self._kept: dict[str, _Hold] = {}
-        self._released: deque[str] = deque(maxlen=RELEASED_MAX)
-        #: The keys that a call of unknown outcome may have left taken.
-        self._blocked: set[str | None] = set()
+        self.ledger = KeyLedger(self._draws)
+        self.has_suspect = False
+        outlasts = spec.hold_ms[1] > spec.lease_ms
+        self._scripts = LeaseScripts(spec.lease_ms, self._draws, self._send_to_rival) if outlasts else None
+        self._last_released: str | None = None
         #: The waits that the lock has been seen to end with a refusal.
-        self._limited_ms: set[int | None] = set()
-        self._nodes: defaultdict[str, _Node] = defaultdict(_Node)
-        rivals = max(1, spec.clients // 3)
-        self._clients = [_Client(is_rival=thread < rivals) for thread in range(spec.clients)]
+        self._limited_ms: set[int] = set()
+        self._nodes: defaultdict[str | None, _Node] = defaultdict(_Node)
+        self._clients = [Client(thread, thread < max(1, spec.clients // 3)) for thread in range(spec.clients)]
+        self._is_walked = self._trusts_leases = False
+        self._after_silence: set[str] = set()
+        self._away: Collection[str] = ()
+        #: When some client may next have a call to make, unless an event comes first.
+        self._idle_ns = [0] * spec.clients
+
+    # What a walk of faults asks for (`nemesis.walk.load`)
+
+    def follow_walk(self, *, trusts_leases: bool) -> None:
+        """Take orders. With `trusts_leases`, a key that is granted during another holder's lease is suspect too."""
+        self._trusts_leases = trusts_leases
+        self._is_walked = True
+        if self._scripts is not None:
+            for client in self._clients[: len(self._clients) * 2 // 3]:
+                client.is_rival = True
+
+    def set_rate(self, rate: float | None) -> None:
+        self._rate = rate or self._spec.rate
+        self._wake()
+
+    def burst(self, rate: float) -> None:
+        self.set_rate(max(rate, self._spec.rate))
+        self._keep_next_grants()
+
+    def avoid(self, nodes: Collection[str]) -> None:
+        for client in self._clients:
+            is_new = client.node in nodes and client.node not in self._away
+            if is_new and client.latest is not None and self._draws.random() < 0.5:
+                client.latest.release_ns = 0  # some releases must meet the fault too
+                client.latest.is_tracked = True
+        self._away = nodes
+        self._drop_questions()
+
+    def read_back(self, nodes: Sequence[str]) -> None:
+        self._drop_questions()
+        self._ask(nodes)
+        self.ledger.next_epoch(nodes)
+
+    @property
+    def is_reading(self) -> bool:
+        queued = (request for node in self._nodes.values() for request in node.requests)
+        # A lock that has never refused may block until its holder releases.
+        open_ = (client.request for client in self._clients if client.request and 0 in self._limited_ms)
+        return any(request.step in QUESTIONS for request in itertools.chain(queued, open_))
+
+    def waiter(self) -> int | None:
+        waiting = [client for client in self._clients if client.request and client.request.step == WAITER]
+        return max(waiting, key=lambda client: client.called_ns).thread if waiting else None
+
+    # Choosing calls
 
     def op(self, ctx: Context) -> Answer:
-        if ctx.time >= self._end_ns and not self._ending:
-            self._wind_down(ctx.time)
-        if self._ending and self._is_done(ctx.time):
-            return None, self
         now = ctx.time
+        if now >= self._end_ns and not self._ending:
+            self._wind_down(now)
+        if self._ending and self._is_done(now):
+            return None, self
         wake_ns = now + IDLE_NS
-        crowded = [node for node in self._nodes.values() if node.is_crowded(now)]
         for thread in ctx.free:
-            client = self._clients[thread]
-            if client.node in crowded and not client.awaited:
-                continue
-            if client.idle_ns <= now:
-                step = self._next(thread, now)
+            if self._idle_ns[thread] <= now:
+                client = self._clients[thread]
+                step = self._next(client, now)
                 if isinstance(step, Op):
-                    client.calling = True
+                    client.call = step
                     client.calls += 1
                     return step, self
-                client.idle_ns = min(step, now + IDLE_NS)
-            wake_ns = min(wake_ns, client.idle_ns)
+                due_ns = (hold.release_ns for hold in client.holds if hold.release_ns > now)
+                self._idle_ns[thread] = min(step, now - now % IDLE_NS + IDLE_NS, *due_ns)
+            wake_ns = min(wake_ns, self._idle_ns[thread])
         return Wait(wake_ns), self
 
-    def _next(self, thread: int, now: int) -> Op | int:
+    def _wake(self) -> None:
+        self._idle_ns = [0] * len(self._clients)
+
+    def _next(self, client: Client, now: int) -> Op | int:
         """Return the client's call if one is due, or else when (ns) to look again."""
-        client = self._clients[thread]
         if client.calls == self._spec.operations:
             return now + IDLE_NS
         if now < client.rested_ns:
             return client.rested_ns
-        if (upkeep := self._release_or_renewal(thread, now)) is not None:
+        if (upkeep := client.upkeep(now, self._spec.lease_ms, ending=self._ending)) is not None:
             return upkeep
         if client.is_rival and client.holds:
-            return client.holds[0].release_ns
-        if client.is_rival and client.node is not None and client.node.questions:
-            return self._acquire(thread, client.node.questions.pop())
-        if client.awaited:
-            client.answering = True
-            client.rested_ns = now + IDLE_NS
-            return self._acquire(thread, next(self._fresh))
-        if self._ending:
             return now + IDLE_NS
+        if (request := self._take_request(client, now)) is not None:
+            return self._acquire(client, request)
+        if client.awaited:
+            client.rested_ns = now + IDLE_NS
+            return self._acquire(client, Request(next(self._fresh)))
         turns_per_s = self._rate / self._spec.clients / 2
         if now < (due_ns := client.turn_ns + round(client.intervals * 1e9 / turns_per_s)):
             return due_ns
+        if self._ending or self._sits_out(client, now):
+            return now + IDLE_NS
         client.turn_ns = now
         client.intervals = self._draws.uniform(0, 2)
-        return self._rival_turn(thread) if client.is_rival else self._acquire(thread, next(self._fresh))
+        return self._acquire(client, self._turn(client))
 
-    def _release_or_renewal(self, thread: int, now: int) -> Op | None:
-        client = self._clients[thread]
-        for hold in client.holds:
-            if hold.release_ns <= now and not self._postpones_releases(client):
-                return Op(thread, "release", hold.key, hold.grant)
-            if hold.renew_ns is not None and hold.renew_ns <= now < hold.release_ns:
-                return Op(thread, "renew", hold.key, {**hold.grant, "lease_ms": self._spec.lease_ms})
+    def _sits_out(self, client: Client, now: int) -> bool:
+        if client.node in self._away and not client.is_rival:
+            return True  # a hanging acquire would keep it from renewing
+        return client.node is not None and self._nodes[client.node].is_crowded(now)
+
+    def _take_request(self, client: Client, now: int) -> Request | None:
+        requests = [] if client.node is None else self._nodes[client.node].requests
+        for request in list(requests):
+            if not self._is_current(request):
+                requests.remove(request)
+            elif request.at_ns <= now and self._may_make(client, request):
+                requests.remove(request)
+                return request
         return None
 
-    def _postpones_releases(self, client: _Client) -> bool:
-        """Return whether it is a writer in an outage. A new leader should begin with grants, whose loss shows."""
-        return bool(client.failed) and not (client.is_rival or self._ending) and len(client.holds) <= KEPT_MAX + 1
+    def _is_current(self, request: Request) -> bool:
+        if request.step == MUST_BE_HELD:
+            return self.ledger.is_held(request.key)
+        if request.step == MUST_BE_FREE:
+            return self.ledger.is_free(request.key)
+        return not (self._ending or request.key in self.ledger.unknown)
 
-    def _challenged(self) -> list[str]:
-        """Return the kept keys that are not spared, the oldest first."""
-        return [key for key, hold in self._kept.items() if not hold.spared]
+    def _may_make(self, client: Client, request: Request) -> bool:
+        cannot_block = request.step in QUESTIONS and 0 in self._limited_ms
+        return client.is_rival or (cannot_block and client.hold_of(request.key) is None)
 
-    def _rival_turn(self, thread: int) -> Op:
-        choice = self._draws.random()
-        if choice < 0.3 and (keys := self._challenged()):
-            return self._acquire(thread, self._draws.choice(keys))
-        if choice < 0.4 and self._released:
-            return self._acquire(thread, self._released.popleft())
+    def _turn(self, client: Client) -> Request:
+        if not client.is_rival:
+            return Request(next(self._fresh), on_grant=partial(self._written, client))
+        if client.is_failing or client.node is None or client.node in self._away:
+            return Request(next(self._fresh))
+        if self._draws.random() < 0.3 and not self._is_walked and (keys := self.ledger.held()):
+            return Request(self._draws.choice(keys))
+        if self._scripts is not None and len(self._idle_rivals()) > CAST:
+            return self._scripts.start(next(self._fresh))
         wait_ms = self._draws.choice((0, self._spec.wait_ms))
-        return self._acquire(thread, self._draws.choice(self._contended), wait_ms)
+        return Request(self._draws.choice(self._contended), wait_ms, on_grant=self._hold_briefly)
 
-    def _acquire(self, thread: int, key: str, wait_ms: int = 0) -> Op:
-        # A key that kept failing during an outage, and is never tried again, would look as if it had not recovered.
-        if key in self._clients[thread].failed:
-            key = next(self._fresh)
-        return Op(thread, "acquire", key, {"lease_ms": self._spec.lease_ms, "wait_ms": wait_ms})
+    def _acquire(self, client: Client, request: Request) -> Op:
+        client.request = request
+        terms: dict[str, Any] = {"lease_ms": self._spec.lease_ms, "wait_ms": request.wait_ms}
+        if request.step == MUST_BE_FREE:
+            terms[STEP] = request.step
+        return Op(client.thread, "acquire", request.key, terms)
+
+    def _idle_rivals(self) -> list[Client]:
+        rivals = (client for client in self._clients if client.is_rival and client.node not in (None, *self._away))
+        return [client for client in rivals if not (client.call or client.holds)]
+
+    def _send_to_rival(self, request: Request) -> None:
+        if rivals := self._idle_rivals():
+            self._nodes[self._draws.choice(rivals).node].requests.append(request)
+            self._wake()
+
+    # Reading back
+
+    def _ask(self, nodes: Sequence[str]) -> None:
+        held = self.ledger.held()
+        for key in self.ledger.free():
+            self._nodes[self._draws.choice(nodes)].requests.append(self._question_about_free(key))
+        for node in nodes:
+            # First, because they write little, and the newest first, which the last fault has most likely hit.
+            self._nodes[node].requests[:0] = [Request(key, step=MUST_BE_HELD) for key in reversed(held)]
+        for client in self._clients:
+            for hold in client.holds[-1:]:
+                hold.check_is_due = LOST in self._spec.asks
+        self._wake()
+
+    def _question_about_free(self, key: str) -> Request:
+        return Request(key, on_grant=self._reused, step=MUST_BE_FREE)
+
+    def _drop_questions(self) -> None:
+        for node in self._nodes.values():
+            node.requests = [request for request in node.requests if request.step not in QUESTIONS]
+
+    def _reused(self, hold: Hold) -> None:
+        hold.is_tracked = self._draws.random() < 0.2
+
+    def _refused(self, node: _Node, request: Request, asked_ns: int, now: int) -> None:
+        self._limited_ms.add(request.wait_ms)
+        left_ms = request.wait_ms - (now + IDLE_NS - asked_ns) // NS_PER_MS
+        if left_ms > 0 and request.key not in self._contended:  # a script polls a lock that cannot wait
+            node.requests.append(replace(request, at_ns=now + IDLE_NS, wait_ms=left_ms))
+        if request.step != MUST_BE_FREE or not self.ledger.is_free(request.key):
+            return
+        if request.refusals < REFUSALS_MIN:  # a node that has just returned may need a moment
+            node.requests.append(replace(request, at_ns=now + RETRY_NS, refusals=request.refusals + 1))
+        else:
+            self.has_suspect = True
+
+    # Events
 
     def update(self, ctx: Context, event: Event) -> Generator:
         thread = ctx.thread_of(event)
@@ -232,166 +300,197 @@ class Steady:
             self._signalled((event.value or {}).get("name"), ctx.time)
             return self
         client = self._clients[thread]
-        node = client.node = client.node or self._nodes[str(event.node)]
-        if event.type == "invoke":
-            client.key, client.wait_ms = event.key, (event.value or {}).get("wait_ms")
-            node.note_call(thread, event.time)
-            return self
-        node.calls_ns.pop(thread, None)
-        answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
-        if not answered:
-            self._failed(client, event)
-        elif event.error != GAVE_UP:  # a waiter may give up without having reached its node
-            client.failed.clear()
-            if node.note_answer(event.time) and not self._ending:
-                self._resumed(node, event.time)
-        self._completed(client, event, answered=answered)
+        if client.call is None or (client.call.f, client.call.key) != (event.f, event.key):
+            # The harness records a release, which was never called, for each lock of a client whose process has ended.
+            if (hold := client.hold_of(event.key)) is not None:
+                self._drop(client, hold)
+        elif event.type == "invoke":
+            client.node = client.node or str(event.node)
+            client.called_ns = event.time
+            self._nodes[client.node].note_call(thread, event.time)
+        else:
+            self._completed(client, self._nodes[client.node], event)
         return self
 
-    def _resumed(self, node: _Node, now: int) -> None:
-        """Keep the grants on both sides of the node's silence, and ask it about earlier ones."""
-        latest = [client.latest for client in self._clients if client.node is node and client.latest is not None]
-        latest = sorted(latest, key=lambda hold: hold.granted_ns)[-KEPT_PER_SILENCE:]
-        recent = self._challenged()[-2 * ASKED_PER_SILENCE :]
-        node.questions = self._draws.sample(recent, min(ASKED_PER_SILENCE, len(recent)))
-        spared = [hold for hold in self._kept.values() if hold.spared and hold.client.node is node]
-        for hold in spared:
-            hold.spared -= 1
-        node.questions += [hold.key for hold in spared if not hold.spared]
-        node.to_keep = KEPT_PER_SILENCE
-        for hold in latest:
-            self._keep(hold, now)
-        node.questions += [hold.key for hold in latest if hold.key in self._kept]
-        if self._released:  # asked first: a token counter that has fallen back soon catches up with this key's token
-            node.questions.append(self._released.pop())
-
     def _signalled(self, signal: object, now: int) -> None:
-        if signal == FAULTS_CHANGE and self._nodes:  # a clock jump or a transfer may cause no silence
-            node = self._draws.choice(list(self._nodes.values()))
-            node.to_keep = max(1, node.to_keep)
-        elif signal == LULL:
-            answers_per_s = sum(node.answers_per_s for node in self._nodes.values())
-            self._rate = min(self._rate, LULL_RATE, max(LULL_RATE_MIN, LULL_SHARE * answers_per_s))
-        elif signal == SURGE:
-            self._rate = self._spec.rate
+        if signal == FAULTS_CHANGE:
+            self._keep_next_grants()
         elif signal in (ROLL_CALL, FAULTS_OVER):
             self._end_ns = min(self._end_ns, now)
             for client in self._clients:
                 client.awaited = signal == ROLL_CALL
 
-    def _failed(self, client: _Client, event: Event) -> None:
-        self._blocked.add(event.key)
-        client.failed.add(event.key)
+    def _keep_next_grants(self) -> None:
+        """Have each node keep a grant, since a fault may cause no silence."""
+        for node in self._nodes.values():
+            node.to_keep = max(1, node.to_keep)
+
+    def _completed(self, client: Client, node: _Node, event: Event) -> None:
+        node.calls_ns.pop(client.thread, None)
+        request, client.request, client.call = client.request, None, None
+        answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
+        if not answered:
+            self._failed(client, node, request, event)
+        elif event.error != GAVE_UP:  # a waiter may give up without having reached its node
+            client.is_failing = False
+            node.failed_ns = None
+            if node.note_answer(event.time) and not self._ending:
+                self._resumed(str(client.node), event.time)
+        if request is None:
+            self._used(client, event, answered=answered)
+        elif (grant := names(event)) is not None:
+            self._granted(client, request, Hold(request.key, grant, client.called_ns, event.time, event.time))
+        elif answered:
+            self._refused(node, request, client.called_ns, event.time)
+
+    def _failed(self, client: Client, node: _Node, request: Request | None, event: Event) -> None:
+        key = str(event.key)
+        client.is_failing = True
         client.rested_ns = event.time + self._draws.randint(*BACKOFF_MS) * NS_PER_MS
-        if event.type == "info" and event.key in self._contended:
-            self._contended[self._contended.index(event.key)] = next(self._fresh)
+        node.failed_ns = node.failed_ns or event.time
+        is_write = request is not None and request.step is None and not client.is_rival
+        was_in_flight = client.called_ns < node.failed_ns and event.error != NOT_CONNECTED
+        if is_write and was_in_flight and event.type == "fail" and self._is_walked:  # only a walk reports crashes
+            self.ledger.note_free(key, failed_at=client.node)
+        elif event.f != LOST:
+            self.ledger.note_unknown(key)
+        if key in self._contended:
+            self._contended[self._contended.index(key)] = next(self._fresh)
 
-    def _completed(self, client: _Client, event: Event, *, answered: bool) -> None:
-        # The harness records a release, which was never called, for each lock of a client whose process has ended.
-        called = client.calling
-        client.calling = False
-        if event.f == "acquire":
-            if answered and event.type != "ok":
-                self._limited_ms.add(client.wait_ms)
-            self._acquired(client, event)
+    def _resumed(self, name: str, now: int) -> None:
+        """Keep the grants on both sides of a node's silence."""
+        node = self._nodes[name]
+        latest = [(client.latest, client) for client in self._clients if client.node == name and client.latest]
+        for hold, client in sorted(latest, key=lambda pair: pair[0].granted_ns)[-KEPT_PER_SILENCE:]:
+            self._keep(client, hold, now, rests=False)
+        node.to_keep = KEPT_PER_SILENCE
+        if not self._is_walked:
+            if name in self._after_silence:  # one election silences all nodes, and begins one epoch
+                self.ledger.next_epoch(self._after_silence)
+                self._after_silence.clear()
+            node.requests = [request for request in node.requests if request.step not in QUESTIONS]
+            self._after_silence.add(name)
+            self._ask([name])
+        if (key := self._last_released) is not None:
+            # Asked first: a token counter that has fallen back soon catches up with this key's token.
+            node.requests.insert(0, Request(key))
+            self._last_released = None
+            self._wake()
+
+    def _granted(self, client: Client, request: Request, hold: Hold) -> None:
+        client.awaited = client.awaited and hold.asked_ns < self._end_ns
+        if self.ledger.is_held(hold.key):  # both release at once, so that a witness can examine the key
+            for earlier in filter(None, (other.hold_of(hold.key) for other in self._clients)):
+                is_leased = hold.granted_ns < min(earlier.release_ns, earlier.asked_ns + self._lease_ns)
+                self.has_suspect |= is_leased and self._trusts_leases
+                earlier.release_ns = hold.granted_ns
+                earlier.is_tracked = False
+        self.ledger.remove(hold.key)
+        client.holds.append(hold)
+        if request.on_grant is not None and not self._ending:
+            request.on_grant(hold)
+
+    def _used(self, client: Client, event: Event, *, answered: bool) -> None:
+        """Take the end of a release, a renewal or a check."""
+        if (hold := client.hold_of(event.key)) is None:
             return
-        hold = next((one for one in client.holds if one.key == event.key), None)
-        if hold is None:
+        if event.f == "release":
+            self._released(client, hold, event, answered=answered)
             return
+        may_expire = self._scripts is not None
+        hold.check_is_due = event.f == "renew" and may_expire and LOST in self._spec.asks
         if event.f == "renew":
-            self._renewed(hold, event, answered=answered)
-        else:
-            self._release_ended(client, hold, event, final=answered or not called)
+            hold.renew_ns = event.time + (self._renewal_interval_ns if answered else RETRY_NS)
+        if (event.f, event.type) == ("renew", "ok"):
+            hold.asked_ns = client.called_ns
+        is_lost = event.type == "ok" if event.f == LOST else answered and event.type != "ok"
+        if is_lost:
+            hold.release_ns = event.time
+            hold.is_tracked = False
 
-    def _release_ended(self, client: _Client, hold: _Hold, event: Event, *, final: bool) -> None:
+    def _released(self, client: Client, hold: Hold, event: Event, *, answered: bool) -> None:
         hold.releases += 1
-        self._kept.pop(hold.key, None)
+        self.ledger.remove(hold.key)
         if hold is client.latest:
             client.latest = None
-        if final or hold.releases >= RELEASES_MAX or self._gives_up(client):
-            client.holds.remove(hold)
-        if event.type == "ok" and not client.is_rival:
-            self._released.append(hold.key)
-        if hold.is_superseded and client.node is not None:
-            client.node.questions.append(hold.key)
+        gives_up = not (answered or client.is_rival) and self._draws.random() < self._spec.overrun
+        if answered or gives_up or hold.releases >= RELEASES_MAX:
+            self._drop(client, hold)
+        if event.type == "ok" and hold.is_tracked:
+            self.ledger.note_free(hold.key)
+        elif event.type == "ok" and not client.is_rival:
+            self._last_released = hold.key
 
-    def _gives_up(self, client: _Client) -> bool:
-        return not client.is_rival and self._draws.random() < self._spec.overrun
+    # Holding
 
-    def _acquired(self, client: _Client, event: Event) -> None:
-        now = event.time
-        grant = names(event)
-        if grant is None or event.key is None:
-            return
-        client.awaited = client.awaited and not client.answering
-        hold = _Hold(client, event.key, grant, now, release_ns=now + self._draws.randint(0, CONTENDED_NS))
-        client.holds.append(hold)
-        if (earlier := self._kept.pop(event.key, None)) is not None:
-            earlier.is_superseded = True
-            earlier.release_ns = now
-            hold.release_ns = now + SUPERSEDING_NS
-        if not client.is_rival and not self._ending:
-            hold.release_ns = now + self._draws.randint(*self._spec.hold_ms) * NS_PER_MS
-            self._renewed(hold, event, answered=True)
-            self._written(hold, now)
+    def _hold_briefly(self, hold: Hold) -> None:
+        hold.release_ns += self._draws.randint(0, CONTENDED_NS)
 
-    def _written(self, hold: _Hold, now: int) -> None:
+    def _written(self, client: Client, hold: Hold) -> None:
         """Let a writer's new grant replace its previous one."""
-        client = hold.client
+        now = hold.granted_ns
+        hold.release_ns = now + self._draws.randint(*self._spec.hold_ms) * NS_PER_MS
+        hold.check_is_due = LOST in self._spec.asks
+        if "renew" in self._spec.asks:
+            is_probe = self._rate < self._spec.rate  # the walk waits for every kind of call to work
+            hold.renew_ns = now if is_probe else now + self._renewal_interval_ns
         if client.latest is not None:
             client.latest.release_ns = now
         client.latest = hold
-        if client.node is not None and client.node.to_keep:
-            client.node.to_keep -= 1
-            hold.spared = self._draws.randint(0, SPARED_MAX)
-            self._keep(hold, now)
-        elif len(client.holds) <= KEPT_MAX and self._draws.random() < KEPT_SHARE:
-            self._keep(hold, now)
+        node = self._nodes[client.node]
+        if node.to_keep or (len(client.holds) <= KEPT_MAX and self._draws.random() < KEPT_SHARE):
+            node.to_keep = max(0, node.to_keep - 1)
+            self._keep(client, hold, now, rests=True)
 
-    def _keep(self, hold: _Hold, now: int) -> None:
+    def _keep(self, client: Client, hold: Hold, now: int, *, rests: bool) -> None:
         """Keep or abandon a writer's latest grant. Its oldest lock makes room."""
-        client = hold.client
         client.latest = None
         if self._spec.overrun and not client.has_abandoned and self._draws.random() < self._spec.overrun:
             client.has_abandoned = True
-            client.holds.remove(hold)
+            self._drop(client, hold)
             return
-        self._kept[hold.key] = hold
-        kept = [own for own in client.holds if own.key in self._kept]
-        for oldest in kept[:-KEPT_MAX]:
+        hold.is_tracked = True
+        self.ledger.note_held(hold.key, rests=rests)
+        for oldest in [own for own in client.holds if self.ledger.is_held(own.key)][:-KEPT_MAX]:
             oldest.release_ns = now
 
-    def _renewed(self, hold: _Hold, event: Event, *, answered: bool) -> None:
-        if event.type == "ok" and "renew" in self._spec.asks:
-            hold.renew_ns = event.time + self._spec.lease_ms * NS_PER_MS // 3
-        elif answered and event.type != "ok":
-            hold.release_ns = event.time
+    def _drop(self, client: Client, hold: Hold) -> None:
+        self.ledger.remove(hold.key)
+        client.holds.remove(hold)
+        if hold is client.latest:
+            client.latest = None
+
+    # The end
 
     def _wind_down(self, now: int) -> None:
         self._ending = True
         self._end_ns = now
+        # They get twice as long if the time limit allows.
+        self._questions_end_ns = min(now + CHALLENGES_NS, max(now, self._limit_ns)) + CHALLENGES_NS
+        self.ledger.end_rests()
         for client in self._clients:
-            client.latest = None
-        for node in self._nodes.values():
-            node.questions = self._draws.sample(list(self._kept), len(self._kept))
+            for hold in client.holds if client.is_rival else ():
+                hold.release_ns = now
+        if self._nodes:
+            self.read_back(list(map(str, self._nodes)))
 
     def _is_done(self, now: int) -> bool:
-        """Release the kept locks once the challenges are over, and return whether that has happened."""
-        challenging = any(one.calling or (one.node and one.node.questions) for one in self._clients if one.is_rival)
-        if challenging and now < self._end_ns + CHALLENGES_NS:
+        """Release the kept locks once the questions are over, and return whether that has happened."""
+        if now < self._questions_end_ns and self.is_reading:
             return False
-        for node in self._nodes.values():
-            node.questions.clear()
+        self._drop_questions()
         for client in self._clients:
             for hold in client.holds:
                 hold.release_ns = now
         if now < self._limit_ns and any(map(self._is_in_roll_call, self._clients)):
             return False
-        busy = any(client.holds or client.calling for client in self._clients)
-        return not busy or now >= self._end_ns + 2 * CHALLENGES_NS
+        busy = any(client.holds or client.call for client in self._clients)
+        return not busy or now >= self._questions_end_ns + CHALLENGES_NS
 
-    def _is_in_roll_call(self, client: _Client) -> bool:
+    def _is_in_roll_call(self, client: Client) -> bool:
         """Return whether to wait for the client's grant. A lock that cannot refuse may rightly wait for a lease."""
-        is_acquiring = client.is_rival and client.calling and not client.holds
-        may_block = is_acquiring and client.key in self._blocked and client.wait_ms not in self._limited_ms
-        return client.awaited and not may_block and client.calls != self._spec.operations
+        request = client.request
+        may_block = request is not None and request.key in self.ledger.unknown
+        if request is not None and may_block and request.wait_ms not in self._limited_ms:
+            return False
+        return client.awaited and client.calls != self._spec.operations

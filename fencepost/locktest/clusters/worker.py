@@ -42,6 +42,7 @@ from fencepost.runs.warm_process import WarmProcess
 from fencepost.scenario import Scenario, container_fields, fault_plan
 from fencepost.store import layout
 from nemesis import targets
+from workloads.behaviours import steady
 
 #: The factor by which a cluster may take longer to start than one that runs alone.
 START_PATIENCE = 3
@@ -174,7 +175,9 @@ class _Cluster:
         gc.collect()  # the previous case's objects; `responsive` makes collections rare
         interrupts = Interrupts()
         self._recovery_s = scenario.recovery_ns / 1e9
-        end_early = EarlyEnd(folder, interrupts, expected=self.service is None)
+        # A search confirms any other violation in its final phase.
+        checks = list(filter(proves_itself, scenario.checks)) if scenario.workload.kind == steady.KIND else []
+        end_early = EarlyEnd(folder, interrupts, expected=self.service is None, checks=checks)
 
         def observe(event: Event) -> None:
             end_early(event)

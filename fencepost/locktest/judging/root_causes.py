@@ -10,7 +10,7 @@ from itertools import groupby, islice
 
 from checker import Finding
 from checker.claims import client_exits, log_messages, mutual_exclusion, node_exits
-from checker.claims.outages import OUTAGE
+from checker.claims.outages import HELD_IN_PLACE, OUTAGE
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety
 from fencepost.diagnosis import first_violations
@@ -36,8 +36,7 @@ _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JU
 def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
     """Return the causes of a run's violations that its case does not waive, the worst first, each with a finding."""
     causes: dict[Cause, Finding] = {}
-    # A node's exit explains why the service does not answer, not the reverse.
-    findings = sorted(_first_few(attempt), key=lambda one: (not is_safety(one.claim), one.claim != node_exits.CLAIM))
+    findings = sorted(_first_few(attempt), key=_roots_first)
     recurring = _recurring(attempt)
     for place, finding in enumerate(findings):
         if not any(_follows(finding, one) for one in findings[:place]):
@@ -48,6 +47,11 @@ def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
         if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX and finding.claim != log_messages.CLAIM:
             causes.setdefault(attempt.case.cause_of(finding.claim, None), finding)
     return causes
+
+
+def _roots_first(finding: Finding) -> tuple[bool, ...]:
+    """A node's exit explains why the service does not answer, and a stall why a key's calls fail, not the reverse."""
+    return not is_safety(finding.claim), finding.claim != node_exits.CLAIM, not finding.data.get(HELD_IN_PLACE)
 
 
 def _first_few(attempt: Attempt) -> Iterator[Finding]:

@@ -1,15 +1,13 @@
 """Builds the scenario of each kind of period. It is an ordinary one: the workload `steady` under a walk of faults.
 
-A period has only a few kinds of fault, and its own rate, keys and lease (swarm testing). Some bugs need many kills in a
-row under full load, and others a node that has had nothing to write since a compaction. `themes` has the kinds that go
-together, and `next_period` decides which period comes when.
+`modes` has the faults, rate and lease that go together, and `next_period` decides which period comes when.
 """
 
 from __future__ import annotations
 
 import math
 import random
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from checker.bounds import CALL_S, GRACE_NS
@@ -24,26 +22,25 @@ from fencepost.locktest.cases.server_cases import CLUSTER_NODES
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.clusters.pace import GIVE_UP_S, RECOVERY_S
 from fencepost.locktest.clusters.power_rounds import power_spec
-from fencepost.locktest.periods import themes
+from fencepost.locktest.periods import modes
+from fencepost.locktest.periods.modes import Mode
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.scenario.lock_test import LEASES_MS
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
 from nemesis import kinds
 from nemesis.spec import FaultSpec
-from nemesis.walk.moves import MOVES
+from nemesis.walk.moves import MOVES, outages
 from workloads.behaviours import steady
 
-#: How long faults go on before the cluster is healed and its history is checked.
-PERIOD_S = 30
 #: The length of a period without faults, and the least that is worth starting.
 SHORTEST_S = 2
-#: The calls a second before abandoned keys are demanded. Starved servers would make a stuck lock a doubt.
-QUIET_RATE = 200
+#: The mode of such a period. Starved servers would make a stuck lock a doubt.
+QUIET = Mode(kinds.SINGLE, SHORTEST_S, (), rate=200)
 #: The share of the kept locks that are abandoned instead, until each writer has abandoned one.
-ABANDONED_SHARE = 0.1
+ABANDONED_SHARE = 0.4
 #: Each client is a process. More of them would take the CPU from a large cluster, and show no more.
 CLIENTS, CLIENTS_PER_NODE_MIN = 24, 5
-#: Outlasts a period, so that a kept lock meets all its faults.
+#: Lets a kept lock meet the faults of several epochs.
 LEASE_S = 60
 #: A cluster that can get these faults is slower, because its disks or links pass through Fencepost.
 COSTLY = DISK_FAULTS | SHAPING | {Capability.CUT_CLIENTS}
@@ -94,11 +91,6 @@ def usable_kinds(plan: Plan) -> list[str]:
     return [kind for kind in fault_plan.walkable(plan.base) if kind not in left_out]
 
 
-def draw_kinds(usable: Sequence[str], draws: random.Random, tried: Collection[str] = ()) -> tuple[str, ...]:
-    """Return the kinds of fault of a period of any theme."""
-    return draws.choice(themes.fitting(usable)).draw_kinds(usable, draws, tried)
-
-
 def walk(named: Sequence[str], seconds: float, steps: str = kinds.MIXED) -> FaultSpec:
     options = ("kinds", tuple(named)), ("pace", kinds.CLUSTER_PACE), ("steps", steps)
     return FaultSpec(kinds.RANDOM, at_ns=0, for_ns=to_ns(seconds), options=options)
@@ -109,31 +101,28 @@ def draw(
     named: Sequence[str],
     draws: random.Random,
     bounds: Bounds,
-    seconds: float = PERIOD_S,
-    *,
-    steps: str = kinds.MIXED,
-    rate: float | None = None,
-    brief_lease: bool = False,
+    mode: Mode = modes.EPOCHS,
 ) -> Scenario:
     """Return a period with these kinds of fault, which may be none."""
     base = plan.base
     promises = plan.subject.promises
-    lease_ms = _lease_ms(plan, draws, bounds, steps, brief=brief_lease)
+    seconds = mode.seconds
+    lease_ms = _lease_ms(plan, bounds, mode)
     lasts = promises.lease != "ends" or "renew" in base.workload.asks
     # Some locks outlast a short lease, so that expiries and late releases meet the faults too.
-    outlasts = "alone" not in base.checks and lease_ms < 1000 * PERIOD_S
+    outlasts = "alone" not in base.checks and mode.brief_lease
     hold_ms = 1000 * LEASE_S if lasts else round(lease_ms * (2 if outlasts else 0.75))
     # A period with a brief lease has few faults, and its purpose is to abandon some keys.
-    abandoned = 0.5 if brief_lease else ABANDONED_SHARE
+    abandoned = ABANDONED_SHARE if mode.brief_lease else ABANDONED_SHARE / 10
     seats = len(client_nodes(systems.create(base.system), plan.nodes))
     workload = replace(
         base.workload,
         kind=steady.KIND,
         clients=seats * max(CLIENTS_PER_NODE_MIN, CLIENTS // max(CLUSTER_NODES, seats)),
         keys=draws.choice((1, 2, 4)),
-        rate=float(rate or draws.choice(themes.RATES)),
+        rate=float(mode.rate),
         lease_ms=lease_ms,
-        hold_ms=(1000, hold_ms),
+        hold_ms=(hold_ms // 2, hold_ms),
         wait_ms=draws.choice((0, 1000)),
         timeout_ms=round(1000 * (bounds.progress_s + CALL_S)),
         overrun=abandoned if named and promises.lease != "never" else 0.0,
@@ -145,15 +134,15 @@ def draw(
     period = replace(base, seed=draws.randint(0, SEED_MAX), workload=workload, nemesis=(), time_limit_ns=to_ns(seconds))
     if not named:
         return period
-    # Its last step may wait for four failovers and a recovery, and the roll call for another recovery.
-    limit_s = seconds + 4 * bounds.progress_s + 2 * (bounds.recovery_s + CALL_S)
-    faults = (walk(named, seconds, steps),)
+    # Its last epoch may wait for four failovers and four recoveries, and the roll call for another recovery.
+    limit_s = seconds + 4 * (bounds.progress_s + CALL_S) + 5 * (bounds.recovery_s + CALL_S)
+    faults = (walk(named, seconds, mode.steps),)
     return replace(_on_used_cluster(plan, period, bounds), nemesis=faults, time_limit_ns=to_ns(limit_s))
 
 
 def quiet(plan: Plan, draws: random.Random, bounds: Bounds, lease_ms: int) -> Scenario:
     """Return a period without faults, whose final phase can wait for abandoned keys with leases up to this one."""
-    period = _on_used_cluster(plan, draw(plan, (), draws, bounds, SHORTEST_S, rate=QUIET_RATE), bounds)
+    period = _on_used_cluster(plan, draw(plan, (), draws, bounds, QUIET), bounds)
     workload = replace(period.workload, lease_ms=max(lease_ms, period.workload.lease_ms))
     late_ns = (period.late_ns or GRACE_NS) + to_ns(bounds.late_s)
     return replace(period, workload=workload, late_ns=late_ns)
@@ -175,19 +164,18 @@ def alone(plan: Plan, seed: int) -> Scenario:
     """Return a period for a cluster of its own. Few such runs fit into a search, so each first crashes all nodes."""
     draws = random.Random(f"{seed}/period")
     usable = usable_kinds(plan)
-    period = draw(plan, draw_kinds(usable, draws), draws, Bounds())
+    mode = replace(draws.choice(modes.PLAIN_LAP + modes.EQUIPPED_LAP), seconds=modes.CRASHES.seconds)
+    period = draw(plan, mode.draw_kinds(usable, draws), draws, Bounds(), mode)
     period = replace(period, workload=replace(period.workload, overrun=0.0))  # no later period demands its keys
     crash = power_spec(plan.nodes) if seed % 2 and kinds.POWER_CUT in usable else FaultSpec(kinds.KILL, plan.nodes)
     faults = replace(crash, at_ns=to_ns(2), for_ns=to_ns(1)), replace(period.nemesis[0], at_ns=to_ns(3))
     return replace(period, seed=seed, nemesis=faults)
 
 
-def _lease_ms(plan: Plan, draws: random.Random, bounds: Bounds, steps: str, *, brief: bool) -> int:
-    """Return a lease that no outage is likely to end, or sometimes a short one, so that leases expire during faults."""
+def _lease_ms(plan: Plan, bounds: Bounds, mode: Mode) -> int:
+    """Return a lease that no outage is likely to end, unless the mode wants leases to end."""
     shortest_ms = plan.subject.spec.lease_ms
-    # A relay shows a lost lock only two failovers later.
-    may_expire = steps != kinds.RELAYS and not plan.subject.kept_alive
-    if brief or (may_expire and draws.random() < 0.25):
-        return 2 * shortest_ms
+    if mode.brief_lease:
+        return 2 * shortest_ms if outages(mode.main) else shortest_ms
     lease_s = max(LEASE_S, math.ceil(bounds.outage_s / RENEWED_WITH_LEFT))
     return max(shortest_ms, min(1000 * lease_s, LEASES_MS[-1]))

@@ -1,7 +1,7 @@
 """Runs the periods of a search, on as many clusters at once as the machine or the Dask workers carry.
 
-A cluster lives until a period may have damaged it. Every second one gets faulty disks and links, which slow it down;
-the others reach the highest load. Once a symptom has shown, new clusters try to confirm it.
+A cluster lives until a period may have damaged it. Some get faulty disks and links, which slow them down. If only
+one fits, the two sorts take turns. A symptom that its own cluster did not confirm gets new clusters, on which to recur.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ import msgspec
 from checker import Finding
 from checker.claims import node_exits, recovery
 from checker.faults.known_limits import LIMITS
-from checker.history import Event
+from checker.history import Event, Operation
+from checker.operations import refused
 from checker.severity import is_safety
 from cluster.errors import PlaceError
 from cluster.plurals import counted
@@ -30,10 +31,10 @@ from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.judging import confirmation
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
-from fencepost.locktest.periods import periods
+from fencepost.locktest.periods import modes, periods
 from fencepost.locktest.periods.abandoned_keys import AbandonedKeys
 from fencepost.locktest.periods.gaps import Gaps
-from fencepost.locktest.periods.next_period import CLUSTER_PERIODS_MAX, LAG_S, Chooser, Cluster, Period
+from fencepost.locktest.periods.next_period import CLUSTER_PERIODS_MAX, Chooser, Cluster, Period
 from fencepost.locktest.periods.periods import SHORTEST_S
 from fencepost.locktest.periods.reduction import TRIAL_PERIODS, Kinds, listed
 from fencepost.locktest.periods.search_log import SearchLog, kinds_until
@@ -51,6 +52,8 @@ ENDING_S = 8
 REFUSALS_MAX = 2
 #: How many periods in a row may end in an error, as all do if the adapter cannot be loaded.
 ERRORS_MAX = 3
+#: How many released keys a period passes on to the next.
+CARRIED_MAX = 8
 
 
 def searched_cluster(subject: LockUnderTest) -> Scenario:
@@ -133,12 +136,21 @@ class Searcher:
             kinds: Sequence[str] = listed(trial)
         elif not (self._explores() or self._repeats):
             return None
-        elif self.spec.kinds is not None or self._repeats or self._wants_costly(number):
+        elif self.spec.kinds is not None or self._repeats or self._wants_costly():
             kinds = self._kinds
         else:
             kinds = self._plain_kinds()
         self.totals.clusters = number
-        return Cluster(number, kinds, trial is not None, AbandonedKeys(self.plan.subject.promises))
+        abandoned = AbandonedKeys(self.plan.subject.promises)
+        return Cluster(number, kinds, trial is not None, abandoned, self._lap(kinds))
+
+    def _lap(self, kinds: Sequence[str]) -> Sequence[modes.Mode]:
+        if not self._has_two_sorts():
+            return modes.PLAIN_LAP + modes.EQUIPPED_LAP
+        return modes.EQUIPPED_LAP if any(map(periods.is_costly, kinds)) else modes.PLAIN_LAP
+
+    def _has_two_sorts(self) -> bool:
+        return self.spec.kinds is None and any(map(periods.is_costly, self._kinds))
 
     def _plain_kinds(self) -> list[str]:
         return [kind for kind in self._kinds if not periods.is_costly(kind)]
@@ -146,24 +158,22 @@ class Searcher:
     def _is_fully_equipped(self, cluster: Cluster) -> bool:
         return set(cluster.kinds) >= set(self._kinds)
 
-    def _costly_themes_starve(self) -> bool:
-        if any(self._is_fully_equipped(one) for one in self.clusters if not one.is_trial):
-            return False
-        return self._chooser.rotation.lag_s(self._kinds, self._plain_kinds()) > LAG_S
+    def _due_lap(self) -> Sequence[modes.Mode]:
+        laps: list[Sequence[modes.Mode]] = [modes.PLAIN_LAP, modes.EQUIPPED_LAP]
+        return min(laps, key=self._chooser.laps_begun)
 
     def _gives_way(self, cluster: Cluster) -> bool:
-        """Return whether the cluster should end: for lack of CPU, or so that one with faulty disks can start."""
+        """Return whether the cluster should end: for lack of CPU, or so that one of the other sort can start."""
         staying = [one for one in self.clusters if not one.is_ending]
         if len(staying) > 1 and self._executor.load.has_too_many(len(staying)):
             return True
-        return cluster is staying[-1] and self._costly_themes_starve()
+        is_missing = self._has_two_sorts() and self._due_lap() not in [one.lap for one in staying]
+        return is_missing and cluster is staying[-1]
 
-    def _wants_costly(self, number: int) -> bool:
-        if self._costly_themes_starve():
-            return True
-        costly = sum(any(map(periods.is_costly, one.kinds)) for one in self.clusters)
+    def _wants_costly(self) -> bool:
+        costly = sum(one.lap == modes.EQUIPPED_LAP for one in self.clusters)
         plain = len(self.clusters) - costly
-        return number % 2 == 0 if costly == plain else costly < plain
+        return self._due_lap() == modes.EQUIPPED_LAP if costly == plain else costly < plain
 
     def _next_trial(self) -> Kinds | None:
         for bug, reduction in self.log.reductions.items():
@@ -179,7 +189,7 @@ class Searcher:
         began_s = time.monotonic()
         try:
             async with worker.started(base, folder.log) as process:
-                equipped = replace(base, nemesis=(periods.walk(cluster.kinds, periods.PERIOD_S),))
+                equipped = replace(base, nemesis=(periods.walk(cluster.kinds, SHORTEST_S),))
                 await process.start(equipped, folder, self.plan.subject.forks)
                 cluster.booting = False
                 self._refusals = 0
@@ -264,7 +274,7 @@ class Searcher:
             yield period
             if not cluster.is_trial and self._has_its_bug():
                 return
-            if (demand := self._chooser.demand(cluster, number)) is not None:
+            if (demand := self._chooser.demand(cluster, number, period.mode)) is not None:
                 yield demand
                 if self._may_settle(demand.case):
                     again = self._chooser.demand_again(self._state.log.of(demand.case.name)[0].attempt)
@@ -280,8 +290,7 @@ class Searcher:
             return None
         else:
             self._periods_left -= 1
-        seconds = min(periods.PERIOD_S, self._spare_s())
-        return self._chooser.with_faults(cluster, number, seconds, self.totals.faults, self._gaps.in_doubt())
+        return self._chooser.with_faults(cluster, number, self._spare_s(), self.totals.faults, self._gaps.in_doubt())
 
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
@@ -343,12 +352,23 @@ def _given_up(attempt: Attempt) -> Finding | None:
 
 
 def last_calls(attempt: Attempt) -> list[Event]:
-    """Return the last grant and release of the key that every period ends on, whose token binds the next period."""
-    workload = attempt.outcome.scenario.workload
+    """Return the last grant and release of some free keys, which bind the next period and enter its ledger.
+
+    They are the key that every period ends on, and the latest that were held while another client asked for them.
+    """
+    workload, by_key = attempt.outcome.scenario.workload, attempt.evidence.history.by_key
+    answered = (own for own in by_key.values() if all(one.outcome == "ok" or refused(one) for one in own))
+    challenged = [own for own in answered if any(map(refused, own))][-CARRIED_MAX:]
+    last = by_key.get(workload.key_name(1), ())
+    calls: list[Operation] = []
+    for own in (*(own for own in challenged if own is not last and not attempt.excused), last):
+        ending = [one for one in own if one.f in ("acquire", "release") and not refused(one)][-2:]
+        if [(one.f, one.outcome) for one in ending] == [("acquire", "ok"), ("release", "ok")]:
+            calls += ending
+    # Tokens may increase across keys.
+    granted = {one.key: one.token or 0 for one in calls if one.f == "acquire"}
+    calls.sort(key=lambda one: granted[one.key])
     events = []
-    calls = attempt.evidence.history.by_key.get(workload.key_name(1), ())[-2:]
-    if [(one.f, one.outcome) for one in calls] != [("acquire", "ok"), ("release", "ok")]:
-        return []
     for call in calls:
         assert call.completion is not None
         for event in (call.invoke, call.completion):

@@ -11,7 +11,7 @@ from fencepost.ci import workflow
 from fencepost.locktest import seeded_runs
 from fencepost.locktest.clusters import cases, disk_faults
 from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.periods import periods
+from fencepost.locktest.periods import modes, periods
 from fencepost.scenario import ScenarioError, fault_plan, load, suite_file
 from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.rules.validation import rule_violations
@@ -58,8 +58,9 @@ def test_periods_use_every_fault_and_command_and_are_valid_scenarios(project, mo
     usable, tried, drawn = periods.usable_kinds(plan), set(), []
     assert {"kill", "stop", "pause", "partition", "clock", "delay", "command", "transfer", "membership"} <= {*usable}
     for draws in map(random.Random, range(50)):
-        tried.update(kinds := periods.draw_kinds(usable, draws, tried))
-        drawn.append(periods.draw(plan, kinds, draws, periods.Bounds()))
+        mode = draws.choice(modes.PLAIN_LAP + modes.EQUIPPED_LAP)
+        tried.update(kinds := mode.draw_kinds(usable, draws, tried))
+        drawn.append(periods.draw(plan, kinds, draws, periods.Bounds(), mode))
     assert tried == set(usable)
     assert all(len({getattr(one.workload, name) for one in drawn}) > 1 for name in ("rate", "keys", "lease_ms"))
     everything = periods.draw(plan, usable, random.Random(0), periods.Bounds())

@@ -180,6 +180,8 @@ class Model:
         final = FinalPhase(scenario, record, SimpleNamespace(discard=mock.AsyncMock()), earlier)
         clients = Interpreter(connect=self.connect, nodes=NODES, threads=threads, record=final.record, clock=clock)
         workload = kinds.build(scenario.workload, scenario.seed, scenario.time_limit_ns)
+        if driver:
+            driver.direct(workload.main, earlier)
 
         def signal(name):
             clients.notify(Event(0, 0, NEMESIS, "info", SIGNAL, value={"name": name}))

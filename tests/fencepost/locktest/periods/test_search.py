@@ -29,7 +29,7 @@ def replay_of(result):
 def test_a_long_search_that_passes_keeps_its_clusters_and_hardly_any_periods():
     result, names = search(periods=40)
     assert (result.exit_code, result.search.periods) == (0, len(names))
-    assert result.search.clusters <= 4  # those without faulty disks give way, so that the disks get their share
+    assert result.search.clusters <= 8  # one for each lap
     assert set(result.search.faults) == set(KINDS)
     assert len(result.runs) == len(list(Path(result.folder).glob("c*/*"))) <= 3
 

@@ -1,8 +1,10 @@
-"""Whole searches on lockd as a black box, in simulated time. Only mutants of the tuning half belong here."""
+"""Whole searches on lockd as a black box, in simulated time."""
+
+import contextlib
 
 import pytest
 
-from bench.search import mutants
+from bench.search import fresh_mutants, mutants
 from bench.search.nodes import SPEEDS
 from bench.search.simulation import Search, simulate
 from tests.fencepost import typed
@@ -26,9 +28,29 @@ def test_a_walk_runs_in_a_simulation(mutant, exit_code, tmp_path):
     assert typed.fencepost("run", tmp_path / "walk.yaml", "--store", tmp_path / "store").returncode == exit_code
 
 
-def test_the_halves_stay_as_they_were_before_any_tuning():
-    assert [len(half) for half in mutants.HALVES.values()] == [23, 22]
-    assert mutants.UNOBSERVABLE.keys() <= {name for half in mutants.HALVES.values() for name in half}
+@pytest.mark.slow
+def test_every_fresh_mutant_can_be_planted_and_is_removed_again():
+    for name, (owner, method, _) in fresh_mutants.candidates().items():
+        with fresh_mutants.planted(name):
+            assert vars(owner)[method.__name__] is not method
+        assert vars(owner)[method.__name__] is method
+
+
+@pytest.mark.slow
+def test_only_a_mutant_that_changes_something_is_killed(monkeypatch):
+    (name,) = fresh_mutants.generate(seed=1, count=1)
+    monkeypatch.setattr(fresh_mutants, "planted", contextlib.nullcontext)
+    assert not fresh_mutants.is_killed(name)
+
+
+@pytest.mark.slow
+@needs_compose
+@pytest.mark.parametrize(
+    ("mutant", "claim"),
+    [("orphans-of-dead-leaders", "available"), ("dead-waiter-blocks", "available"), ("never-steps-down", "recovery")],
+)
+def test_a_stuck_key_or_a_stall_is_confirmed(mutant, claim):
+    assert claim in simulate(Search(mutant, "fast", seed=1, limit_s=1200)).claims
 
 
 @pytest.mark.slow

@@ -1,7 +1,6 @@
-"""How a search shares its time among the themes, and which bounds it derives from what it has seen."""
+"""Which faults the periods of a search get, and which bounds it derives from what it has seen."""
 
 import random
-from collections import Counter, defaultdict
 from types import SimpleNamespace
 
 import pytest
@@ -10,46 +9,20 @@ from checker import Promises
 from checker.history import History
 from checker.timeline import Timeline
 from checker.verdict import Sight
-from fencepost.locktest.periods import themes
+from fencepost.locktest.periods import modes
 from fencepost.locktest.periods.bounds import MEASURED_AFTER, Measurements
 from fencepost.locktest.periods.gaps import Gaps
 from fencepost.locktest.periods.totals import Totals
-from nemesis.walk.moves import MOVES, outages
+from nemesis.walk.moves import MOVES
 from tests.checker import script
 from tests.fencepost.locktest.stories import nemesis
 
 
-def rotate(periods, seconds=lambda _: 25):
-    rotation, tried = themes.Rotation(), set()
-    for draws in map(random.Random, range(periods)):
-        theme = rotation.next_theme(MOVES)
-        rotation.spend(theme, seconds(theme))
-        tried.update(kinds := theme.draw_kinds(list(MOVES), draws, tried))
-        yield theme, kinds, rotation.next_rate(theme)
-
-
-def test_kills_partitions_and_clock_jumps_come_in_the_first_three_periods():
-    assert {"kill", "pause", "partition", "clock"} <= {kind for _, kinds, _ in rotate(3) for kind in kinds}
-
-
-def test_every_kind_of_fault_has_a_theme_and_gets_its_turn():
-    assert {kind for _, kinds, _ in rotate(72) for kind in kinds} == set(MOVES)
-
-
-def test_every_period_takes_nodes_away():
-    assert all(outages(kinds) for _, kinds, _ in rotate(72))
-
-
-def test_themes_get_equal_time_however_long_their_periods_take_and_each_gets_every_rate():
-    def seconds(theme):
-        return 100 if theme.name == "leaders" else 20
-
-    spent, rates = Counter(), defaultdict(set)
-    for theme, _, rate in rotate(200, seconds):
-        spent[theme] += seconds(theme)
-        rates[theme].add(rate)
-    assert max(spent.values()) - min(spent.values()) <= 100
-    assert list(rates.values()) == [set(themes.RATES)] * len(themes.THEMES)
+def test_every_kind_of_fault_gets_its_turn():
+    draws, tried = random.Random(0), set()
+    for mode in 2 * (modes.PLAIN_LAP + modes.EQUIPPED_LAP):
+        tried.update(mode.draw_kinds(list(MOVES), draws, tried))
+    assert tried == set(MOVES)
 
 
 def period(*, elected_s, served_s, served_again_s):

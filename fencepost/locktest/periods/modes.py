@@ -1,0 +1,62 @@
+"""The modes of a search's periods, and their order. A new kind of fault needs a place in one, and a row in `moves`.
+
+Most of the time goes to chained epochs under little load. The other modes do what those cannot: some races need a kill
+under full load, a lease must be short to end, and many libraries take one lease for all locks of a client.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from nemesis import kinds
+from nemesis.walk.moves import MOVES
+from nemesis.walk.walk import FULL_RATE, LOW_RATE
+
+
+@dataclass(frozen=True, slots=True)
+class Mode:
+    """A period has all of the `main` kinds of fault, and so many of the `extras`. `steps` names its walk's decks.
+
+    It lasts for `seconds`, or for so many `failovers` if those take longer.
+    """
+
+    steps: str
+    seconds: float
+    main: tuple[str, ...]
+    extras: tuple[str, ...] = ()
+    count: int = 1
+    failovers: int = 0
+    rate: float = LOW_RATE
+    brief_lease: bool = False
+
+    def draw_kinds(self, usable: Sequence[str], draws: random.Random, tried: Collection[str] = ()) -> tuple[str, ...]:
+        """Return the kinds of fault of one period. Extras that have not been `tried` come first."""
+        # Sorting by this key draws without replacement, in proportion to the weights.
+        order = {kind: (kind in tried, draws.expovariate(MOVES[kind].weight)) for kind in self.extras if kind in usable}
+        chosen = *self.main, *sorted(order, key=order.__getitem__)[: self.count]
+        return tuple(kind for kind in usable if kind in chosen) or tuple(usable)
+
+
+_OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE
+#: Measures a failover. Its cuts outlast the lease, while holders renew and check.
+FAILOVERS = Mode(kinds.FAILOVERS, 5, _OUTAGES, brief_lease=True)
+CRASHES = Mode(kinds.CRASHES, 25, (kinds.KILL,), rate=FULL_RATE)
+EPOCHS = Mode(
+    kinds.MIXED,
+    70,
+    (*_OUTAGES, kinds.POWER_CUT, kinds.DISK_STALL),
+    (kinds.CLOCK, kinds.COMMAND, kinds.TRANSFER, kinds.DELAY),
+    count=2,
+    failovers=16,
+)
+#: No election restarts the leases or empties the queues.
+LEASES = Mode(kinds.SINGLE, 15, (kinds.CLIENT_KILL, kinds.CLIENT_PAUSE), brief_lease=True)
+RENEWALS = Mode(kinds.RELAYS, 20, _OUTAGES, brief_lease=True)
+_OTHERS = tuple(kind for kind in MOVES if kind not in (*EPOCHS.main, *LEASES.main))
+HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, count=4, rate=50)
+
+#: The *lap* of a plain cluster, and that of a slower one with faulty disks and links.
+PLAIN_LAP = CRASHES, EPOCHS, LEASES, CRASHES
+EQUIPPED_LAP = EPOCHS, EPOCHS, RENEWALS, HINDRANCES, EPOCHS, HINDRANCES

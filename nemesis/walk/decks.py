@@ -1,0 +1,69 @@
+"""The decks from which a walk deals each epoch. Dealing without replacement gives even a short walk every card."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import TypeVar
+
+from nemesis.kinds import ALL_NODES, CRASHES, FAILOVERS, LEADERS, MIXED, RELAYS, SINGLE
+
+Card = TypeVar("Card")
+
+
+class Aim(Enum):
+    LEADER = auto()
+    OTHER = auto()
+    #: The nodes that are away stay so.
+    SAME = auto()
+    ALL = auto()
+
+
+class End(Enum):
+    #: At a random moment of the election.
+    EARLY = auto()
+    FEW_WRITES = auto()
+    #: After so many writes that the absent node may need a snapshot.
+    MANY_WRITES = auto()
+
+
+ISOLATED, ONE_WAY, BRIDGE = "one", "one-way", "bridge"
+#: As a number of restarts: every node that is not away.
+EVERY = 99
+
+
+@dataclass(frozen=True, slots=True)
+class Decks:
+    aims: Sequence[Aim] = (*[Aim.LEADER] * 6, Aim.OTHER, Aim.SAME)
+    #: The shapes of partitions.
+    shapes: Sequence[str] = (*[ISOLATED] * 3, *[ONE_WAY] * 3, BRIDGE)
+    #: How many of the remaining nodes restart, so that they meet the returning one with only what they have stored.
+    restarts: Sequence[int] = (0, 0, 0, 0, 1, EVERY)
+    ends: Sequence[End] = (*[End.FEW_WRITES] * 3, End.MANY_WRITES, End.EARLY, End.EARLY)
+    #: Whether a node returns only after the next has gone.
+    chained: bool = True
+
+
+def _apart(*aims: Aim, ends: Sequence[End] = (End.FEW_WRITES, End.EARLY)) -> Decks:
+    return Decks(aims, (ISOLATED,), (0,), ends, chained=False)
+
+
+#: By the `steps` of a scenario.
+DECKS: Mapping[str, Decks] = {
+    MIXED: Decks(),
+    LEADERS: Decks(aims=(Aim.LEADER,)),
+    RELAYS: Decks(aims=(Aim.LEADER,), shapes=(ISOLATED,), ends=(End.FEW_WRITES,)),
+    SINGLE: _apart(Aim.LEADER, Aim.OTHER),
+    ALL_NODES: _apart(Aim.ALL),
+    # Nodes restart in parallel, so a crash of all gives a bug in recovery several chances at once.
+    CRASHES: _apart(Aim.ALL, Aim.ALL, Aim.LEADER, Aim.OTHER),
+    # Every election is over before the healing, so the walk is safe while a failover's duration is not known.
+    FAILOVERS: _apart(Aim.LEADER, ends=(End.FEW_WRITES,)),
+}
+
+
+def dealt(deck: Sequence[Card], draws: random.Random) -> Iterator[Card]:
+    while True:
+        yield from draws.sample(deck, len(deck))

@@ -1,0 +1,83 @@
+"""Remembers what the recent keys of the workload `steady` must be, and when to ask the cluster about each.
+
+Damage often lies on one node, and shows only once that node leads or serves again. A question may also repair it: on a
+replica that has lost a grant, even a refused acquire can take the key. So each key first rests for a random number of
+*epochs*, which are the times between two changes of the topology.
+
+The ledger only chooses questions. The checker judges their answers, from the history alone.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection
+from dataclasses import dataclass
+
+#: The epochs for which a held key rests, and a free one. A node that was taken away may lead two epochs later.
+HELD_RESTS, FREE_RESTS = (0, 1, 2), (1, 1, 2, 3)
+#: Each question about a free key is two writes, and many writes would bring on a snapshot.
+FREE_MAX = 48
+
+
+@dataclass(slots=True)
+class _Free:
+    due: int
+    #: The node through which its acquire failed. Only that node may know that a grant must be taken back.
+    failed_at: str | None = None
+    #: Whether that node has since served for an epoch, and so has had the chance.
+    is_settled: bool = True
+
+
+class KeyLedger:
+    def __init__(self, draws: random.Random) -> None:
+        self._draws = draws
+        self._epoch = 0
+        #: The epoch from which each held key is asked for.
+        self._held: dict[str, int] = {}
+        self._free: dict[str, _Free] = {}
+        #: The keys that a call without an answer may have taken.
+        self.unknown: set[str] = set()
+
+    def note_held(self, key: str, *, rests: bool = True) -> None:
+        self._held[key] = self._epoch + (self._draws.choice(HELD_RESTS) if rests else 0)
+
+    def note_free(self, key: str, failed_at: str | None = None) -> None:
+        """Enter a key that was released, or whose only acquire failed without effect."""
+        if key not in self.unknown:
+            self._free[key] = _Free(self._epoch + self._draws.choice(FREE_RESTS), failed_at, failed_at is None)
+        if len(self._free) > FREE_MAX:
+            del self._free[next(iter(self._free))]
+
+    def note_unknown(self, key: str) -> None:
+        self.unknown.add(key)
+        self._free.pop(key, None)
+
+    def note_crash(self, nodes: Collection[str]) -> None:
+        for key in [key for key, entry in self._free.items() if entry.failed_at in nodes]:
+            self.note_unknown(key)
+
+    def remove(self, key: str) -> None:
+        self._held.pop(key, None)
+        self._free.pop(key, None)
+
+    def is_held(self, key: str) -> bool:
+        return key in self._held
+
+    def is_free(self, key: str) -> bool:
+        return key in self._free
+
+    def held(self) -> list[str]:
+        """Return the held keys that have rested."""
+        return [key for key, due in self._held.items() if due <= self._epoch]
+
+    def free(self) -> list[str]:
+        """Return the free keys that have rested."""
+        return [key for key, entry in self._free.items() if entry.due <= self._epoch and entry.is_settled]
+
+    def next_epoch(self, serving: Collection[str]) -> None:
+        self._epoch += 1
+        for entry in self._free.values():
+            entry.is_settled |= entry.failed_at in serving
+
+    def end_rests(self) -> None:
+        self._epoch += max(*HELD_RESTS, *FREE_RESTS)
