@@ -131,6 +131,8 @@ class Nemesis:
         self.replacement = LeaderReplacement(place.nodes)
         #: Called with each fault that `for` ends before any of its `until` events.
         self.on_outlasted: Callable[[PlannedFault], object] = lambda _: None
+        #: When the plan's times begin, if that is before the call of `run`.
+        self.origin_ns: int | None = None
         #: Awaited before each injection, so that the evidence of an earlier fault can be collected first.
         self.before_fault: Callable[[], Awaitable[None]] | None = None
 
@@ -162,7 +164,7 @@ class Nemesis:
 
         A `driver` runs beside the plan, and makes its own faults with `inject` and `heal`.
         """
-        self._started_ns = self._clock()
+        self._started_ns = self._clock() if self.origin_ns is None else self.origin_ns
         try:
             async with asyncio.TaskGroup() as group:
                 for planned in self._plan:

@@ -145,23 +145,9 @@ class LiveGrants:
         if regrant.began - last.ended > GRACE_NS:
             return None
         firm = last.began - refusals[0].began >= RELEASED_NS and self._is_current(last, free_since)
-        contested_since = min((rival.ended for rival in rivals), default=grant.ended)
-        refusing = {
-            call.node
-            for call in during
-            if call.is_refusal and self._is_alone(call, rivals, releases)
-            if call.began >= contested_since
-        }
-        granting = {rival.node for rival in rivals} - refusing
         events = last.position, release.position, regrant.position
-        return Proof(grant, last.began, firm, events, _named(refusing), _named(granting))
-
-    @staticmethod
-    def _is_alone(refusal: Call, rivals: Sequence[Call], releases: dict[int, Call]) -> bool:
-        """Return whether no rival held the key during a refusal."""
-        return not any(
-            rival.began < refusal.ended and refusal.began < releases[rival.position].ended for rival in rivals
-        )
+        holds = [(rival, releases[rival.position]) for rival in rivals]
+        return Proof(grant, last.began, firm, events, *_sides(during, holds))
 
     def _is_current(self, refusal: Call, since: int) -> bool:
         """Return whether the refusing node must have applied what had happened by the time `since` (ns)."""
@@ -205,6 +191,16 @@ def _last_refusals(calls: Sequence[Call]) -> list[Call]:
             alone.append(call)
         busy_until = max(busy_until, call.ended)
     return alone
+
+
+def _sides(calls: Sequence[Call], holds: Sequence[tuple[Call, Call]]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the nodes that refused the key between and after the rivals' `holds`, and those that only granted it."""
+    since = min((grant.ended for grant, _ in holds), default=0)
+    refusing = set()
+    for refusal in (call for call in calls if call.is_refusal and call.began >= since):
+        if not any(grant.began < refusal.ended and refusal.began < release.ended for grant, release in holds):
+            refusing.add(refusal.node)
+    return _named(refusing), _named({grant.node for grant, _ in holds} - refusing)
 
 
 def _named(nodes: set[str | None]) -> tuple[str, ...]:

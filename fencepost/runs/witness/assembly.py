@@ -54,6 +54,7 @@ def attach(
         hold_s=0 if workload.kind == steady.KIND else workload.hold_ms[1] / 1000,  # its rivals release at once
     )
     clients.supervise(witness.admits, witness.see)
+    nemesis.origin_ns = clock()  # the workload's times also include the taking of the control locks
     if workload.steps is None:  # a script's faults keep their place among its steps
         nemesis.before_fault = witness.settled
     return witness
