@@ -64,6 +64,8 @@ class ControlLocks:
         self._granted_ns: dict[int, int] = {}
         self._failed_ns: dict[int, int] = {}
         self._doubted: set[int] = set()
+        #: The keys of the control locks that were not found alive.
+        self._spent: set[str] = set()
         #: The clients whose main threads must start no call of the workload.
         self.borrowed: set[int] = set()
 
@@ -106,7 +108,9 @@ class ControlLocks:
             return False
         if client in self._failed_ns and self._calls.clock() - self._failed_ns[client] < self._silence_ns:
             return False
-        return not self._held(client) or (after_silence and (client in self._doubted or self._is_silent(client)))
+        if not (held := self._held(client)) or held[-1].key in self._spent:
+            return True
+        return after_silence and (client in self._doubted or self._is_silent(client))
 
     async def take(self, client: int) -> None:
         key = next(self._calls.fresh_keys)
@@ -125,8 +129,9 @@ class ControlLocks:
     async def examine(self, client: int, asked_ns: int, node: str) -> None:
         """Find out through a serving node whether the session of a grant, requested at `asked_ns`, is still alive."""
         async with self._examining[client]:
-            if older := [control for control in self._held(client) if control.granted_ns <= asked_ns]:
-                await self._probes.steady_refuser(older[-1].key, [node])
+            older = [control for control in self._held(client) if control.granted_ns <= asked_ns]
+            if older and not await self._probes.steady_refuser(older[-1].key, [node]):
+                self._spent.add(older[-1].key)
 
     async def end(self, client: int, *, examines: bool) -> None:
         """Release a client's control locks. If it `examines` them, first find the oldest that is still alive."""
