@@ -16,6 +16,7 @@ from fencepost.runs.stories.round_check import RoundCheck
 from fencepost.runs.stories.seats import Seats
 from fencepost.scenario import load
 from nemesis import elections
+from nemesis.targets import find_leader
 
 ROLES = "roles: {old: leader, new: leader}"
 SPLIT = (
@@ -323,3 +324,22 @@ def test_real_nodes_wait_only_for_a_lease_that_is_tested(perform, monkeypatch, s
     run = perform([f"{FIRST.replace('2s', '20s')}, key: job", f"{steps[0]}, key: job", *steps[1:]], (), top)
     assert (run.violated, run.results.exit_code) == (violated, len(violated))
     assert (run.simulated_s > 20) == waits
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_deposed_leader_that_returns_is_not_taken_for_the_winner(perform, monkeypatch, seed):
+    claims = {}
+
+    async def slow_to_step_down(place, among):
+        """Report leaders as a probe does that sees no follower's term, and new ones only after a slow election."""
+        found, now_s = await find_leader(place, among, budget_s=0), asyncio.get_running_loop().time()
+        if found is not None:
+            claims.setdefault((found.term, found.node), (found, now_s + 1.5 * bool(claims)))
+        visible = [leader for leader, since_s in claims.values() if leader.node in among and since_s <= now_s]
+        return max(visible, key=lambda leader: leader.term, default=None)
+
+    monkeypatch.setattr(elections, "means", lambda _: ["partition"])
+    monkeypatch.setattr(elections, "find_leader", slow_to_step_down)
+    run = perform([FIRST, "after: first, do: lead, node: f"], (), "roles: {f: follower}", seed=seed)
+    assert run.results.exit_code == 0
+    assert len(hit(run, "partition")) <= 2
