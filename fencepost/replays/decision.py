@@ -40,7 +40,13 @@ class Result(StrEnum):
 
 def varies(scenario: Scenario) -> bool:
     """Return whether another run adds evidence. A simulation repeats itself; a test or search allows for chance."""
-    return scenario.test is None and places.loop_factory(scenario.place) is None
+    return scenario.test is None and (places.loop_factory(scenario.place) is None or varies_by_seed(scenario))
+
+
+def varies_by_seed(scenario: Scenario) -> bool:
+    """Return whether it is a simulated story whose rate was measured over several seeds, so that one is no proof."""
+    is_measured = scenario.reproduces is not None and scenario.reproduces.runs > 1
+    return is_measured and bool(scenario.workload.steps) and places.loop_factory(scenario.place) is not None
 
 
 def is_search(scenario: Scenario) -> bool:

@@ -14,7 +14,7 @@ from checker.history import Event
 from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
 from fencepost.replays import assignments, reports
-from fencepost.replays.decision import NEVER_FAILED, SAME_CODE, Replay, is_search, varies
+from fencepost.replays.decision import NEVER_FAILED, SAME_CODE, Replay, is_search, varies, varies_by_seed
 from fencepost.replays.terminal import Display
 from fencepost.replays.trial import Shown, Trial, judge
 from fencepost.runs import runner
@@ -74,8 +74,9 @@ def replay(
         find_line = display.wants_line and state.exit is not Exit.VIOLATED
         console = display.next_run(scenario, state)
         stop_at = _stop_at(scenario, state)
+        chosen = _seeded(choices.scenarios[turn], state)
         try:
-            outcome = run(choices.scenarios[turn], store, console, summary=False, find_line=find_line, stop_at=stop_at)
+            outcome = run(chosen, store, console, summary=False, find_line=find_line, stop_at=stop_at)
         except (UserError, KeyboardInterrupt) as problem:  # a full store, or Ctrl-C between two runs
             if not state.trials:
                 raise
@@ -101,6 +102,13 @@ def _planned(exact: Replay, scenario: Scenario, evidence: Evidence, risk: Risk) 
     needed = max(exact.tries, SAMPLE if left is None else left)
     tries = TRIES if scenario.nodes > 1 else 2
     return replace(state, needed=min(needed, exact.times or needed), tries=tries, evidence=evidence)
+
+
+def _seeded(scenario: Scenario, state: Replay) -> Scenario:
+    """Return the scenario for the next run. A simulation needs a seed that no clean run has had."""
+    if state.evidence is None or not varies_by_seed(scenario):
+        return scenario
+    return replace(scenario, seed=scenario.seed + state.evidence.clean + len(state.trials))
 
 
 def _stop_at(scenario: Scenario, state: Replay) -> tuple[str, ...]:

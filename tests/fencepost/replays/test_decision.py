@@ -116,6 +116,15 @@ def test_a_run_that_stopped_at_something_else_is_not_clean(repro):
     assert (done.returncode, [call["stop_at"] for call in calls]) == (0, [(outcomes.CHECK,), (), (), ()])
 
 
+@pytest.mark.parametrize(("seen", "seeds"), [("not tried", [7]), ("3 of 3", [7, 8, 9])])
+def test_a_simulated_story_with_a_rate_gets_further_seeds(repro, tmp_path, seen, seeds):
+    repro([PASSED])
+    steps = "workload: {steps: [{client: 0, do: acquire}]}"
+    (tmp_path / "story.yaml").write_text(f"place: sim\nseed: 7\n{steps}\nreproduces: {{seen: {seen}}}")
+    replay = run_or_test.replay(load(tmp_path / "story.yaml"), tmp_path)
+    assert [outcome.scenario.seed for outcome in replay.outcomes] == seeds
+
+
 def test_too_little_time_gives_no_verdict(repro, tmp_path):
     repro([PASSED])
     replay = run_or_test.replay(load(tmp_path / "repro.yaml"), tmp_path, until=0)

@@ -8,6 +8,7 @@ import shutil
 from copy import deepcopy
 from itertools import cycle, pairwise
 from pathlib import Path
+from unittest import mock
 
 import msgspec
 import pytest
@@ -16,6 +17,7 @@ from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.results import result
 from fencepost.locktest.results.result import State
 from fencepost.run_folder import RunFolder
+from fencepost.suites.finding_replays import FindingReplays
 from tests.checker import script
 from tests.fencepost import typed
 from tests.fencepost.diagnosis import checked_entries
@@ -81,7 +83,8 @@ def replayed(row, runs, command, engine, source, folder):
         "suite": ("suite", "lock.yaml", "--store", folder / "out"),
         "audit": ("audit", "run", "lock.yaml", "--subject", ".", "--out", folder / "out"),
     }.get(command, (command, lock.adapter, *options, "--store", folder / "out"))
-    with table.replaying(runs) as histories:
+    # The trials of a new finding's replay have no recording, and would start real nodes.
+    with table.replaying(runs) as histories, mock.patch.object(FindingReplays, "finish"):
         done = typed.fencepost(*arguments, cwd=source)
     stored = next((folder / "out").rglob(result.FILE), None)
     assert stored, done.stdout + done.stderr
