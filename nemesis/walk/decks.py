@@ -38,9 +38,9 @@ EVERY = 99
 class Decks:
     aims: Sequence[Aim] = (*[Aim.LEADER] * 6, Aim.OTHER, Aim.SAME)
     #: The shapes of partitions.
-    shapes: Sequence[str] = (*[ISOLATED] * 3, *[ONE_WAY] * 3, BRIDGE)
+    shapes: Sequence[str] = (*[ISOLATED] * 4, *[ONE_WAY] * 3, BRIDGE)
     #: How many of the remaining nodes restart, so that they meet the returning one with only what they have stored.
-    restarts: Sequence[int] = (0, 0, 0, 0, 1, EVERY)
+    restarts: Sequence[int] = (0, 0, 0, 1, EVERY)
     ends: Sequence[End] = (*[End.FEW_WRITES] * 3, End.MANY_WRITES, End.EARLY, End.EARLY)
     #: Whether a node returns only after the next has gone.
     chained: bool = True

@@ -136,6 +136,8 @@ class Walk:
         is_outage = kind is not None and MOVES[kind].part is Part.OUTAGE
         if not (self._chains and is_outage and shape != BRIDGE) and not await self._settle():
             return False
+        if shape != ISOLATED:
+            await self._make_room()
         await self._start_background()
         node = self._victim(aim if shape == ISOLATED else Aim.LEADER)
         if kind is None:
@@ -168,14 +170,20 @@ class Walk:
         since = self._watch.position
         return await self._settle() and await self._read_back(since)
 
+    async def _make_room(self) -> None:
+        """Let a node rejoin before the next goes, so that the others owe service whatever their quorum is."""
+        await self._let_return(len(self._away) - self._away_max + 1)
+        self._is_settled = self._is_settled or await self._watch.all_serve(self._out(), self._terrain.recovery_s / 2)
+
     async def _cut_partly(self, spec: FaultSpec, node: str) -> bool:
         """Leave the leader half connected. Such a cut does its harm only if it lasts."""
-        await self._take_away(spec, node, 0 if spec.shape == BRIDGE else next(self._restarts))
+        await self._take_away(spec, node, 0)
         if spec.shape == BRIDGE and kinds.PAUSE in self._spec.named_kinds:
             # Both sides call an election meanwhile, and the node between them then gets their requests at once.
             await self._last(moves.draw(kinds.PAUSE, (node,), self._draws), 1.5 * self._failover_s)
             self._is_settled = False
-        served = await self._outlast(End.FEW_WRITES)
+        end = next(self._ends)
+        served = await self._outlast(End.FEW_WRITES if end is End.EARLY else end)
         return served and (spec.shape != BRIDGE or await self._settle())
 
     async def _take_away(self, spec: FaultSpec | None, node: str, restarts: int) -> None:
@@ -310,8 +318,9 @@ class Walk:
     async def _waiter(self) -> int | None:
         """Return a client whose request has had time to reach a lock's queue."""
         await self._watch.until(lambda: self._load.waiter() is not None, BRIEF_S)
+        waiter = self._load.waiter()
         await asyncio.sleep(PAUSE_S)
-        return self._load.waiter()
+        return waiter
 
     async def _last(self, spec: FaultSpec, seconds: float) -> None:
         await self._heal_after(await self._inject(spec), seconds)

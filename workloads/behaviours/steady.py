@@ -40,7 +40,7 @@ from checker.error_reasons import GAVE_UP, NOT_CONNECTED
 from checker.history import Event
 from checker.operations import LOST
 from workloads.behaviours.key_ledger import KeyLedger
-from workloads.behaviours.lease_scripts import CAST, WAITER, LeaseScripts
+from workloads.behaviours.lease_scripts import CAST, GAP_NS, WAITER, LeaseScripts
 from workloads.behaviours.node_activity import NodeActivity
 from workloads.behaviours.steady_client import KEPT_MAX, Client, Hold, Request
 from workloads.generators.client_state_machine import NS_PER_MS, OBSERVATIONS, names
@@ -150,8 +150,9 @@ class Steady:
         return any(request.step in QUESTIONS for request in itertools.chain(queued, open_))
 
     def waiter(self) -> int | None:
-        waiting = [client for client in self._clients if client.request and client.request.step == WAITER]
-        return max(waiting, key=lambda client: client.called_ns).thread if waiting else None
+        latest_ns = max(client.called_ns for client in self._clients)
+        waiting = (client for client in self._clients if client.request and client.request.step == WAITER)
+        return next((client.thread for client in waiting if latest_ns - client.called_ns < GAP_NS), None)
 
     # Choosing calls
 

@@ -42,7 +42,7 @@ class Mode:
 _OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE
 #: Measures a failover. Its cuts outlast the lease, while holders renew and check.
 FAILOVERS = Mode(kinds.FAILOVERS, 5, _OUTAGES, brief_lease=True)
-CRASHES = Mode(kinds.CRASHES, 25, (kinds.KILL,), rate=FULL_RATE)
+CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
 EPOCHS = Mode(
     kinds.MIXED,
     70,
@@ -58,5 +58,5 @@ _OTHERS = tuple(kind for kind in MOVES if kind not in (*EPOCHS.main, *LEASES.mai
 HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, count=4, rate=50)
 
 #: The *lap* of a plain cluster, and that of a slower one with faulty disks and links.
-PLAIN_LAP = CRASHES, EPOCHS, LEASES, CRASHES
-EQUIPPED_LAP = EPOCHS, EPOCHS, RENEWALS, HINDRANCES, EPOCHS, HINDRANCES
+PLAIN_LAP = CRASHES, EPOCHS, LEASES
+EQUIPPED_LAP = EPOCHS, EPOCHS, HINDRANCES, RENEWALS, CRASHES, EPOCHS, HINDRANCES
