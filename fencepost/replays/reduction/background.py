@@ -18,8 +18,9 @@ from checker.timeline import NANOSECONDS
 from fencepost.diagnosis.clusters.cluster import LEADER_LAG_S, Cluster
 from fencepost.replays.reduction.outline import TURNS_MAX, Call, Fault, Outline, Writes, just_after
 
-#: One client makes the writes that many have shared, so a slow service gets only those that fit into this time.
-WRITES_S = 5
+#: One client makes the writes that many have shared, so a slow service gets only those that fit into this time. It is
+#: longer while a node is away, since their number decides how that node catches up.
+WRITES_S, WRITES_WHILE_AWAY_S = 3, 60
 #: How long a warm-up repeats a call: about 50 times.
 WARM_UP_S = 15
 
@@ -31,35 +32,42 @@ def with_writes(outline: Outline, cluster: Cluster, faults: Sequence[Fault], end
     acquires = [call for call in cluster.history.operations if call.f == "acquire"]
     told_s = {call.start_s for call in outline.calls}
     acquires = [call for call in acquires if call.invoke.time / NANOSECONDS not in told_s]
-    changes_s = {time_s for fault in faults for time_s in (fault.verified_s, fault.end_s) if time_s < end_s}
+    # A clock's shift changes no majority, and so matters only if there is no other fault.
+    changing = [fault for fault in faults if fault.may_depose] or faults
+    changes_s = {time_s for fault in changing for time_s in (fault.verified_s, fault.end_s) if time_s < end_s}
     writes = [] if cluster.roams else list(_unanswered(outline, faults, acquires))
     for since_s, until_s in pairwise([-math.inf, *sorted(changes_s), end_s]):
         granted = [call for call in acquires if call.outcome == "ok" and since_s < _end_s(call) < until_s]
         # A correct service owes nothing through a node under a fault.
         granted = [call for call in granted if call.node not in outline.disturbed_at(_end_s(call))]
         if granted:
-            summary = _summary(outline, granted)
+            summary = _summary(outline, granted, until_s - since_s)
             writes.append(replace(summary, node=None) if cluster.roams else summary)
             outline = _with_election_before(outline, summary.time_s, until_s)
     return replace(outline, writes=tuple(sorted(writes, key=lambda summary: summary.time_s)))
 
 
-def _summary(outline: Outline, granted: Sequence[Operation]) -> Writes:
+def _summary(outline: Outline, granted: Sequence[Operation], lasted_s: float) -> Writes:
     middle = sorted(granted, key=_end_s)[len(granted) // 2]
-    call_ns = min(call.last_time - call.invoke.time for call in granted)  # the others may have waited for a holder
-    affordable = WRITES_S * NANOSECONDS // max(1, 2 * call_ns)
+    time_s = _end_s(middle)
+    budget_s: float = WRITES_WHILE_AWAY_S if outline.disturbed_at(time_s) else WRITES_S
+    if outline.decisive and any(grant.end_s < time_s for grant in outline.unreleased(outline.decisive.end_s)):
+        budget_s = min(budget_s, lasted_s)  # the story must not take longer than its leases allow
+    # The slower calls may have waited for a holder or an election.
+    call_ns = sorted(call.last_time - call.invoke.time for call in granted)[len(granted) // 4]
+    affordable = int(budget_s * NANOSECONDS / max(1, 2 * call_ns))
     # A node that has a part in the story needs no further role.
     parts = {call.node for call in outline.calls} | {node for fault in outline.faults for node in fault.victims}
-    serving = [call.node for call in granted if call.node not in outline.disturbed_at(_end_s(middle))]
+    serving = [call.node for call in granted if call.node not in outline.disturbed_at(time_s)]
     node = statistics.mode([node for node in serving if node in parts] or serving)
-    return Writes(_end_s(middle), node, max(1, min(len(granted), affordable, TURNS_MAX)))
+    return Writes(time_s, node, max(1, min(len(granted), affordable, TURNS_MAX)))
 
 
 def _unanswered(outline: Outline, faults: Sequence[Fault], acquires: Sequence[Operation]) -> Iterator[Writes]:
     """Yield a write for each cut-off leader that got some. Only its own log has them."""
     for fault in faults:
         leader = outline.leader_at(fault.start_s)
-        lost = (call for call in acquires if call.outcome == "info" and call.node == leader)
+        lost = (call for call in acquires if call.outcome != "fail" and call.node == leader)
         if fault.cuts_off(leader) and any(fault.lasts_at(call.invoke.time / NANOSECONDS) for call in lost):
             yield Writes(just_after(fault.verified_s), leader, is_answered=False)
 
@@ -72,6 +80,12 @@ def _with_election_before(outline: Outline, served_s: float, until_s: float) -> 
     time_s = math.nextafter(served_s, -math.inf)
     elections = (replace(won, time_s=time_s) if won is late else won for won in outline.elections)
     return replace(outline, elections=tuple(elections))
+
+
+def with_long_log(outline: Outline) -> Outline:
+    """Return the outline after enough writes for a snapshot."""
+    time_s = outline.start_s - 1
+    return replace(outline, writes=(Writes(time_s, outline.leader_at(time_s), TURNS_MAX), *outline.writes))
 
 
 def with_warm_up(outline: Outline, actions: Sequence[str], lease_ms: int) -> Outline:

@@ -15,7 +15,7 @@ from checker import Finding
 from checker.faults.traits import Topology, traits
 from fencepost.diagnosis.clusters.cluster import LEADER_LAG_S, Cluster
 from fencepost.diagnosis.first_violations import shown_s
-from fencepost.replays.reduction.background import WARM_UP_S, with_warm_up, with_writes
+from fencepost.replays.reduction.background import WARM_UP_S, with_long_log, with_warm_up, with_writes
 from fencepost.replays.reduction.key_calls import key_calls
 from fencepost.replays.reduction.outline import UPKEEP, Election, Fault, Outline
 from fencepost.replays.reduction.retelling import leases_end
@@ -39,7 +39,9 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
     cited = [call for call in calls if call.is_cited]
     end_s = calls[-1].end_s if calls else shown_s(finding)
     faults = _faults(cluster, nodes, options, {call.client for call in cited}, end_s)
-    whole = Outline(nodes, calls, faults, _elections(cluster, end_s))
+    whole = Outline(
+        nodes, calls, faults, _elections(cluster, end_s), shows_at_end=bool(finding.operations) and not calls
+    )
 
     def with_only(kept: Sequence[Fault], outline: Outline) -> Outline:
         """Return the outline with only these faults, and with the writes around them."""
@@ -63,7 +65,8 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
     for forced in own.only_cited().with_leader_cut_off_first():
         found["leader cut off first"] = forced
     found["original pauses"] = paced
-    found["used cluster"] = with_warm_up(wide, [action for action in UPKEEP if action in base.workload.asks], lease_ms)
+    offered = [action for action in UPKEEP if action in base.workload.asks]
+    found["used cluster"] = with_warm_up(with_long_log(wide), offered, lease_ms)
     found["no pauses"] = replace(paced, paced=False)
     found["load"] = _under_load(paced if touching else whole.without(faults[:-1]))
     found["load and earlier faults"] = _under_load(wide)
@@ -87,7 +90,7 @@ def _last_chain(faults: Sequence[Fault]) -> list[Fault]:
 
 
 def _under_load(outline: Outline) -> Outline:
-    return replace(outline.sparing_clients(), calls=(), writes=(), paced=True, under_load=True)
+    return replace(outline.sparing_clients(), calls=(), writes=(), paced=True, under_load=True, shows_at_end=False)
 
 
 def _faults(

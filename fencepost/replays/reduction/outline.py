@@ -67,7 +67,7 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class Writes:
-    """Turns on other keys. If they are not answered, they went to a leader that was cut off."""
+    """Turns on other keys. Those that went to a cut-off leader are not `is_answered`: nothing waits for them."""
 
     time_s: float
     node: str | None
@@ -161,6 +161,8 @@ class Outline:
     paced: bool = False
     under_load: bool = False
     writes: tuple[Writes, ...] = ()
+    #: Whether only the final phase has noticed the bug. It sees only what the last round has left.
+    shows_at_end: bool = False
 
     @property
     def summary(self) -> str:

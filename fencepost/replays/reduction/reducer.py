@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Generic, TypeVar
@@ -107,6 +108,8 @@ class Story(Generic[Run]):
     @property
     def rounds(self) -> int:
         """The rounds that a replay needs on a cluster that can fail. Laplace's rule allows for the small sample."""
+        if self.outline.shows_at_end:
+            return 1
         played = [failure.rounds for failure in self.failures]
         chance = (self.seen + 1) / (sum(played) + 2)
         return max(*played, math.ceil(math.log(TOO_FEW_ROUNDS) / math.log(1 - chance)))
@@ -252,6 +255,8 @@ def rounds_s(outline: Outline) -> float:
 
 def usual_rounds(outline: Outline) -> int:
     """Return the rounds of an outline that has yet to show the bug."""
+    if outline.shows_at_end:  # a further round may repair the damage before anything looks for it
+        return 1
     return max(rounds_min(outline), int(rounds_s(outline) / (1 + outline.seconds)))
 
 
@@ -265,6 +270,9 @@ def simplifications(outline: Outline) -> Iterator[tuple[Hashable, str, Outline]]
         "without faults of clients": outline.sparing_clients(),
     }
     yield from ((what, what, simpler) for what, simpler in general.items())
+    for kind, count in Counter(fault.spec.fault for fault in faults).most_common()[::-1]:
+        if 1 < count < len(faults):
+            yield kind, f"without any {kind}", outline.without([fault for fault in faults if fault.spec.fault == kind])
     if len(faults) > 3:
         for half, dropped in (("later", faults[: len(faults) // 2]), ("earlier", faults[len(faults) // 2 :])):
             yield (half, faults[len(faults) // 2].start_s), f"with only the {half} faults", outline.without(dropped)

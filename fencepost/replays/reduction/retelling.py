@@ -135,8 +135,9 @@ class _Story:
     def _moments(self) -> Iterator[tuple[float, Callable[[], None]]]:
         outline = self._outline
         for call in outline.calls:
-            # An answer shows when a call took effect. Any other may have done so at once.
-            is_instant = call.is_answered and not (call.repeats or outline.paced)
+            # A call whose answer a fault has lost may have taken effect at once.
+            is_hit = any(fault.start_s < call.end_s and call.start_s < fault.end_s for fault in outline.faults)
+            is_instant = (call.is_answered or not is_hit) and not (call.repeats or outline.paced)
             yield call.end_s if is_instant else call.start_s, partial(self._start_call, call)
             yield call.end_s, partial(self._end_series if call.repeats else self._end_call, call)
         for writes in outline.writes:
@@ -220,8 +221,9 @@ class _Story:
     def _seat(self, node: str) -> str:
         """Return how a step names its node. A new leader gets no role if another role's node may win instead."""
         is_new = node not in self._role_of and node == self._outline.leader_at(self._now_s)
-        is_contested = roles.LEADER in self.roles.values() and len(self.roles) > 1
-        is_hit_later = any(node in fault.targets for fault in self._outline.faults)
+        away = {node for fault in self._faults if fault.lasts_at(self._now_s) for node in fault.victims}
+        is_contested = roles.LEADER in self.roles.values() and not away.issuperset(self._role_of)
+        is_hit_later = any(node in fault.victims for fault in self._outline.faults if fault not in self._faults)
         return roles.LEADER if is_new and is_contested and not is_hit_later else self._role(node, self._now_s)
 
     def _acquire_of(self, use: Call) -> Step:
@@ -338,7 +340,7 @@ class _Story:
         node = None
         if writer not in self._writers:
             self._writers[writer] = len(self._clients) + len(self._writers)
-            node = self._role(writes.node, self._now_s) if writes.node in self._outline.nodes else None
+            node = self._seat(writes.node) if writes.node in self._outline.nodes else None
         terms = ("lease_ms", self._base.workload.lease_ms), ("wait_ms", 0)
         return Step(0, self._writers[writer], "acquire", self._key((writer,)), terms, turns=1, node=node)
 

@@ -133,6 +133,15 @@ def test_a_call_that_fails_after_healing_is_in_use_before_the_faults(base):
     _, checks, enough, release = story.workload.steps
     assert (checks.do, checks.until, story.nemesis[0].after) == ("lost", (enough.id,), (release.id,))
     assert checks.retry_ns > enough.at_ns > 10 * 10**9
+    first, *_ = drafted(base, *parts, claim="available").values()
+    assert reducer.usual_rounds(first) == reducer.Story(first, []).rounds == 1, "another round may repair the damage"
+
+
+def test_after_a_restart_of_all_nodes_the_old_leader_may_win_again(base):
+    kill = [(at, line.replace('["n1"]', '["n1", "n2", "n3"]')) for at, line in fault("kill", "n1", 2, 3)]
+    grants = call(1, 1, "acquire a lease_ms=60000", "ok 1") + call(6, 2, "acquire a lease_ms=60000", "ok 2")
+    story = first_story(base, FAILOVER, grants, kill)
+    assert list(story.roles.values()).count("leader") == 1
 
 
 def candidates(found):
