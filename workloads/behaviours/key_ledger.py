@@ -19,13 +19,12 @@ HELD_RESTS, FREE_RESTS = (0, 1, 2), (1, 1, 2, 3)
 FREE_MAX = 48
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True)
 class _Free:
     due: int
-    #: The node through which its acquire failed. Only that node may know that a grant must be taken back.
+    #: The node through which its acquire failed. Only that node may know that a grant must be taken back, so the key
+    #: is asked for only when the node serves for a second epoch in a row.
     failed_at: str | None = None
-    #: Whether that node has since served for an epoch, and so has had the chance.
-    is_settled: bool = True
 
 
 class KeyLedger:
@@ -35,6 +34,8 @@ class KeyLedger:
         #: The epoch from which each held key is asked for.
         self._held: dict[str, int] = {}
         self._free: dict[str, _Free] = {}
+        #: The nodes that served in the previous epoch, and have not been away since.
+        self._served: set[str] = set()
         #: The keys that a call without an answer may have taken.
         self.unknown: set[str] = set()
 
@@ -44,7 +45,7 @@ class KeyLedger:
     def note_free(self, key: str, failed_at: str | None = None) -> None:
         """Enter a key that was released, or whose only acquire failed without effect."""
         if key not in self.unknown:
-            self._free[key] = _Free(self._epoch + self._draws.choice(FREE_RESTS), failed_at, failed_at is None)
+            self._free[key] = _Free(self._epoch + (1 if failed_at else self._draws.choice(FREE_RESTS)), failed_at)
         if len(self._free) > FREE_MAX:
             del self._free[next(iter(self._free))]
 
@@ -55,6 +56,9 @@ class KeyLedger:
     def note_crash(self, nodes: Collection[str]) -> None:
         for key in [key for key, entry in self._free.items() if entry.failed_at in nodes]:
             self.note_unknown(key)
+
+    def note_away(self, nodes: Collection[str]) -> None:
+        self._served.difference_update(nodes)
 
     def remove(self, key: str) -> None:
         self._held.pop(key, None)
@@ -70,14 +74,17 @@ class KeyLedger:
         """Return the held keys that have rested."""
         return [key for key, due in self._held.items() if due <= self._epoch]
 
-    def free(self) -> list[str]:
+    def free(self, serving: Collection[str]) -> list[str]:
         """Return the free keys that have rested."""
-        return [key for key, entry in self._free.items() if entry.due <= self._epoch and entry.is_settled]
+        settled = {None, *self._served.intersection(serving)}
+        return [key for key, entry in self._free.items() if entry.due <= self._epoch and entry.failed_at in settled]
 
     def next_epoch(self, serving: Collection[str]) -> None:
         self._epoch += 1
-        for entry in self._free.values():
-            entry.is_settled |= entry.failed_at in serving
+        self._served = set(serving)
 
     def end_rests(self) -> None:
+        """Let every key be asked for, except those that have only just failed."""
+        for key in [key for key, entry in self._free.items() if entry.failed_at and entry.due > self._epoch]:
+            del self._free[key]
         self._epoch += max(*HELD_RESTS, *FREE_RESTS)

@@ -135,6 +135,7 @@ class Steady:
                 client.latest.release_ns = 0  # some releases must meet the fault too
                 client.latest.is_tracked = True
         self._away = nodes
+        self.ledger.note_away(nodes)
         self._drop_questions()
 
     def read_back(self, nodes: Sequence[str]) -> None:
@@ -261,7 +262,7 @@ class Steady:
 
     def _ask(self, nodes: Sequence[str]) -> None:
         held = self.ledger.held()
-        for key in self.ledger.free():
+        for key in self.ledger.free(nodes):
             self._nodes[self._draws.choice(nodes)].requests.append(self._question_about_free(key))
         for node in nodes:
             # First, because they write little, and the newest first, which the last fault has most likely hit.
