@@ -60,6 +60,8 @@ def _summary(outline: Outline, granted: Sequence[Operation], lasted_s: float) ->
     parts = {call.node for call in outline.calls} | {node for fault in outline.faults for node in fault.victims}
     serving = [call.node for call in granted if call.node not in outline.disturbed_at(time_s)]
     node = statistics.mode([node for node in serving if node in parts] or serving)
+    if outline.leader_at(time_s) in serving:  # a follower that gets its role now may lose an election that it must win
+        node = outline.leader_at(time_s)
     return Writes(time_s, node, max(1, min(len(granted), affordable, TURNS_MAX)))
 
 

@@ -16,7 +16,7 @@ from checker.faults.traits import Topology, traits
 from fencepost.diagnosis.clusters.cluster import LEADER_LAG_S, Cluster
 from fencepost.diagnosis.first_violations import shown_s
 from fencepost.replays.reduction.background import WARM_UP_S, with_long_log, with_warm_up, with_writes
-from fencepost.replays.reduction.key_calls import key_calls
+from fencepost.replays.reduction.key_calls import broken_call, key_calls
 from fencepost.replays.reduction.outline import UPKEEP, Election, Fault, Outline
 from fencepost.replays.reduction.retelling import leases_end
 from fencepost.scenario import Scenario
@@ -37,7 +37,7 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
     nodes = base.node_names()
     calls = key_calls(finding, cluster)
     cited = [call for call in calls if call.is_cited]
-    end_s = calls[-1].end_s if calls else shown_s(finding)
+    end_s = min(calls[-1].end_s if calls else math.inf, shown_s(finding))
     faults = _faults(cluster, nodes, options, {call.client for call in cited}, end_s)
     whole = Outline(
         nodes, calls, faults, _elections(cluster, end_s), shows_at_end=bool(finding.operations) and not calls
@@ -46,13 +46,16 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
     def with_only(kept: Sequence[Fault], outline: Outline) -> Outline:
         """Return the outline with only these faults, and with the writes around them."""
         steps_end_s = end_s if calls else min(end_s, max((fault.end_s for fault in kept), default=0))
+        if calls and calls[-1].repeats:
+            steps_end_s = calls[-1].start_s
         others = [fault for fault in faults if fault not in kept]
         return with_writes(outline, cluster, kept, steps_end_s).without(others)
 
     start_s = min((call.start_s for call in cited), default=math.inf)
     touching = _at_most([fault for fault in faults if fault.end_s >= start_s])
-    if not calls:
-        touching = _last_chain(faults)
+    if not calls or broken_call(finding):  # the damage is older than any key that shows it
+        chain = _last_chain([fault for fault in faults if fault.start_s <= start_s])
+        touching = [fault for fault in faults if fault in chain or (calls and fault in touching)]
     earlier = [fault for fault in faults if fault.end_s < start_s and fault not in touching][-EARLIER_FAULTS:]
     own = with_only(touching, whole.only_own_steps())
     paced = replace(with_only(touching, whole), writes=(), paced=True)
@@ -60,7 +63,7 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
 
     lease_ms = max(base.workload.lease_ms, 2000 * WARM_UP_S if leases_end(base) else 0)
     # A call that has stopped working had been in use, if only in the cluster's earlier cases.
-    broken = [action for action in UPKEEP if action == finding.data.get("call")]
+    broken = [action for action in UPKEEP if action == broken_call(finding)]
     found = {"own steps": with_warm_up(own, broken, lease_ms)}
     for forced in own.only_cited().with_leader_cut_off_first():
         found["leader cut off first"] = forced

@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import groupby
 
 from checker import Finding
+from checker.bounds import CALL_S
 from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
 from checker.history import OPEN, Operation
@@ -31,6 +32,30 @@ def key_calls(finding: Finding, cluster: Cluster) -> tuple[Call, ...]:
     cited = _cited(finding, cluster)
     if not cited:
         return ()
+    if broken_call(finding) is None:
+        return _with_surroundings(cited, cluster)
+    # The keys of an outage are chance, so its first victim keeps calling for all of it.
+    calls = _with_surroundings(cited[:1], cluster)
+    if not calls:
+        return ()
+    series = replace(calls[-1], end_s=cited[-1].last_time / NANOSECONDS + CALL_S, repeats=True)
+    acquire = next(call for call in calls if call.is_grant and call.grant == series.grant)
+    if cluster.promises is None or cluster.promises.lease == "ends":  # a call on an expired grant may rightly fail
+        lease_ms = 1000 * math.ceil(max(acquire.lease_s, series.end_s - acquire.start_s))
+        acquire = replace(acquire, value=(("lease_ms", lease_ms),))
+        series = replace(series, value=acquire.value if series.do == "renew" else ())
+    return acquire, series
+
+
+def broken_call(finding: Finding) -> str | None:
+    """Return the call on a grant that has stopped working, if the violation is such an outage."""
+    calls = finding.operations
+    if is_safety(finding.claim) or len(calls) < 2 or any(call.type != "info" for call in calls):
+        return None
+    return calls[0].f if calls[0].f in UPKEEP else None
+
+
+def _with_surroundings(cited: Sequence[Operation], cluster: Cluster) -> tuple[Call, ...]:
     last = cited[-1]
     keys = dict.fromkeys(call.key for call in cited)
     on_keys = [call for key in keys for call in cluster.history.by_key[key] if call.index <= last.end]
@@ -59,7 +84,7 @@ def key_calls(finding: Finding, cluster: Cluster) -> tuple[Call, ...]:
         for call in on_keys
         if call.index in kept and (call.f not in _USES_GRANT or call.index in grants)
     ]
-    if not calls:  # their grants are from before this history
+    if not calls or (last.f in UPKEEP and last.index not in grants):  # the grant is from before this history
         return ()
     refusals_s = (call.last_time / NANOSECONDS for call in earlier if call.key == last.key and refused(call))
     decisive = replace(calls.pop(), refused_s=max(refusals_s, default=-math.inf))

@@ -292,6 +292,8 @@ class Outline:
         A crash must hit the moment between the leader's reply and its message to the others. A partition that begins
         before the call holds that moment open.
         """
+        if self.decisive is None or self.decisive.repeats:
+            return
         single = [call for call in self.calls[:-1] if not call.repeats]
         for fault, call in product(self.faults, single):
             victims = [node for node in fault.victims if node in self.nodes]

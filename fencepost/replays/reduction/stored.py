@@ -27,6 +27,7 @@ from fencepost.replays.driver import try_once
 from fencepost.replays.reduction import reducer, trial_end
 from fencepost.replays.reduction.drafts import Options, drafts
 from fencepost.replays.reduction.failed_drafts import FailedDrafts
+from fencepost.replays.reduction.key_calls import broken_call
 from fencepost.replays.reduction.outline import Outline
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance, Story
 from fencepost.replays.reduction.retelling import retold
@@ -188,10 +189,14 @@ class Reduction:
         return outcome, finding
 
     def _violation_in(self, outcome: Outcome) -> Finding | None:
-        """Return a run's violation of the bug's check, or else one with its diagnosis: chance decides which notices."""
+        """Return a run's violation of the bug's check, or else one with its diagnosis or its broken call."""
         entries = bug_entry.read(outcome.folder.path)
         alike = (entry.claim for entry in entries if entry.safety and entry.diagnosis == self._diagnosis)
-        return next(filter(None, (violation(outcome.results, claim) for claim in (self._finding.claim, *alike))), None)
+        found = [violation(outcome.results, claim) for claim in (self._finding.claim, *alike)]
+        if outcome.results is not None and (call := broken_call(self._finding)):
+            others = (violation(outcome.results, claim) for claim in outcome.results.violated)
+            found += (other for other in others if other and broken_call(other) == call)
+        return next(filter(None, found), None)
 
     def _is_shown_by_steps(self, outline: Outline) -> bool:
         return outline.decisive is not None and is_safety(self._finding.claim)

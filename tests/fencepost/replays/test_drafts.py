@@ -51,17 +51,17 @@ def fault(kind, node, start, end, cuts=None):
     return [(at, f"nemesis {kind} {json.dumps({**value, 'action': action})}") for at, action in actions]
 
 
-def drafted(base, *parts, claim="mutual-exclusion", data=None):
-    """Return the drafts of a violation that cites the grants and inspections of the keys `a` and `b`."""
+def drafted(base, *parts, claim="mutual-exclusion", cites=("acquire", "inspect")):
+    """Return the drafts of a violation that `cites` such calls, unless they were refused, on the keys `a` and `b`."""
     lines = [(0, 'nemesis phase {"name": "main", "clients": 4}'), *(line for part in parts for line in part)]
     text = "".join(f"@ {at}\n{line}\n" for at, line in sorted(lines, key=lambda line: line[0]))
     history = checker.History.of(script.events(text))
     cited = [
-        SimpleNamespace(index=call.index, completed_s=call.last_time / 1e9)
+        SimpleNamespace(index=call.index, f=call.f, type=call.outcome, completed_s=call.last_time / 1e9)
         for call in history.operations
-        if call.key in "ab" and call.f in ("acquire", "inspect") and call.outcome == "ok"
+        if call.key in "ab" and call.f in cites and call.outcome != "fail"
     ]
-    return drafts(SimpleNamespace(claim=claim, operations=cited, data=data or {}), Cluster(history, None), base, {})
+    return drafts(SimpleNamespace(claim=claim, operations=cited, data={}), Cluster(history, None), base, {})
 
 
 def first_story(base, *parts, **finding):
@@ -128,13 +128,24 @@ def test_chained_faults_keep_their_order_their_overlap_and_the_writes_between_th
 
 def test_a_call_that_fails_after_healing_is_in_use_before_the_faults(base):
     final = [(30, 'nemesis phase {"name": "final"}'), *call(31, 1, "acquire a", "ok 1")]
-    parts = leader(0, "n1"), fault("kill", "n2", 1, 2), final
-    story = first_story(base, *parts, claim="available", data={"call": "lost"})
+    parts = leader(0, "n1"), fault("kill", "n2", 1, 2), final, *(call(at, 1, "lost a 1", "info") for at in (32, 60))
+    story = first_story(base, *parts, claim="available", cites=["lost"])
     _, checks, enough, release = story.workload.steps
     assert (checks.do, checks.until, story.nemesis[0].after) == ("lost", (enough.id,), (release.id,))
     assert checks.retry_ns > enough.at_ns > 10 * 10**9
     first, *_ = drafted(base, *parts, claim="available").values()
     assert reducer.usual_rounds(first) == reducer.Story(first, []).rounds == 1, "another round may repair the damage"
+
+
+def test_a_call_that_hangs_under_a_fault_is_repeated_for_as_long_after_the_faults_that_led_there(base):
+    faults = fault("kill", "n2", 1, 3), fault("partition", "n1", 2, 100)
+    first = call(10, 2, "acquire a", "ok 1") + call(11, 2, "lost a 1", "info")
+    last = call(50, 3, "acquire b", "ok 2") + call(51, 3, "lost b 2", "info")
+    story = first_story(base, FAILOVER, *faults, first, last, claim="available", cites=["lost"])
+    kill, cut = story.nemesis
+    *_, take, checks, enough, _ = story.workload.steps
+    assert (kill.until, cut.until, checks.until) == ((cut.id,), (enough.id,), (enough.id,))
+    assert min(dict(take.value)["lease_ms"] * 10**6, checks.retry_ns, enough.at_ns) > 40 * 10**9
 
 
 def test_after_a_restart_of_all_nodes_the_old_leader_may_win_again(base):
