@@ -504,9 +504,9 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                 "steps": Parameter(
                     Form.CHOICE,
                     choices=STEPS,
-                    about="with `pace: cluster`: faults of `single` nodes, crashes of `all`, `crashes` of any number, "
-                    "mostly of `leaders`, `relays` from node to node, whole `failovers` only, or by default all of "
-                    "these `mixed`",
+                    about="with `pace: cluster`: by default, each node goes before the last one returns (`mixed`). "
+                    "`leaders` aims only at those, and `relays` also waits for every failover. The cluster recovers "
+                    "between faults of `single` nodes, of `all`, `crashes` of one or all, and whole `failovers`",
                 ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "

@@ -81,7 +81,7 @@ def fuzz(
     of a sequence that reached new lines. A bug is reduced to its fewest actions. --seeds gives 20 sequences per seed.
 
     Cluster search: clusters, such as a Compose project, keep running under load while one node fault follows the other.
-    A bug is then reduced to a story. There, --seeds gives one period of 30 s for each seed, and --jobs the clusters.
+    A bug is then reduced to a story. There, --seeds gives one period of faults for each seed, and --jobs the clusters.
 
     One run per seed: a library at the place docker, ssh or existing gets one sequence or period for each seed.
 

@@ -108,7 +108,7 @@ def _crashed(event: Event) -> Sequence[str]:
 def _outlasted_s(scenario: Scenario, promises: Promises) -> float:
     """Return the seconds after which a holder that is cut off has lost its lock; 0 if no cut should wait for that."""
     spec = scenario.workload
-    believes_longer = bool(spec.asks) or promises.lease in ("renewed", "session")
+    believes_longer = bool(spec.asks) or promises.lease == "renewed"
     lifetime_s = lifetime_ns(promises, spec.lease_ms * NS_PER_MS) / 1e9
     if believes_longer and spec.hold_ms[1] > spec.lease_ms and lifetime_s <= OUTLASTED_S_MAX:
         return lifetime_s + GRACE_NS / 1e9

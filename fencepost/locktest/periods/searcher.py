@@ -18,6 +18,7 @@ import msgspec
 
 from checker import Finding
 from checker.claims import node_exits, recovery
+from checker.faults.client_contact import NO_QUORUM, SERVER_OUT
 from checker.faults.known_limits import LIMITS
 from checker.history import Event, Operation
 from checker.operations import refused
@@ -54,6 +55,8 @@ REFUSALS_MAX = 2
 ERRORS_MAX = 3
 #: How many released keys a period passes on to the next.
 CARRIED_MAX = 8
+#: These limits end sessions, and leave the servers' data as it should be.
+SESSION_ENDS = NO_QUORUM, SERVER_OUT
 
 
 def searched_cluster(subject: LockUnderTest) -> Scenario:
@@ -334,7 +337,8 @@ class Searcher:
 def _may_be_damaged(attempt: Attempt) -> bool:
     """Return whether a period's cluster is unfit for another."""
     # A limit excuses a lost write, or a node that stays down, only in the period that has its fault.
-    lost_state = any(not LIMITS[one.limit].usual for claim, one in attempt.excused if is_safety(claim))
+    limits = (LIMITS[one.limit] for claim, one in attempt.excused if is_safety(claim) and one.limit not in SESSION_ENDS)
+    lost_state = any(not limit.usual for limit in limits)
     lost_node = any(not (one.value or {}).get("restarted") for one in node_exits.exits(attempt.evidence.history.events))
     return bool(attempt.violated or attempt.violations or attempt.doubts or attempt.gap or lost_state or lost_node)
 
