@@ -9,6 +9,7 @@ This takes a long time, so each finished search is saved and an interrupted matr
 
 from __future__ import annotations
 
+import math
 import statistics
 import textwrap
 import time
@@ -29,7 +30,6 @@ from fencepost.fuzzing.simulated.variants import SHORT_FROM
 from fencepost.job_dispatch import Dispatcher
 from fencepost.lockd_tools import model_checking
 from fencepost.scenario import Scenario, load
-from fencepost.shrinking.real_nodes import repeats_for
 from fencepost.worker_pools import Engine, abandon
 
 #: The names of the scenarios aimed at each mutant's bug.
@@ -122,7 +122,7 @@ class MutantSearch:
         if not self.found:
             return f"{self.mutant}: not found in {self.seeds} seeds ({self.seconds:.1f} s)"
         how = f"found by {', '.join(self.claims)} in {self.scenario}"
-        sure = repeats_for(1, self.runs or self.seeds)
+        sure = _runs_to_detect(1, self.runs or self.seeds)
         often = f"in run {self.runs or self.seeds}; about {sure} runs detect it with 95% probability"
         return f"{self.mutant}: {how}, with seed {self.last_seed} ({self.seconds:.1f} s), {often}\n{self.message}"
 
@@ -244,7 +244,7 @@ class Row:
     @property
     def sure(self) -> int | None:
         """The number of runs needed to detect the mutant with 95% probability; None if it was never detected."""
-        return repeats_for(self.found, sum(hunt.runs or hunt.seeds for hunt in self.hunts)) if self.found else None
+        return _runs_to_detect(self.found, sum(hunt.runs or hunt.seeds for hunt in self.hunts)) if self.found else None
 
     @property
     def scenarios(self) -> str:
@@ -313,7 +313,7 @@ def weights(found: Iterable[Row]) -> dict[str, int]:
     for row in found:
         seeds = sum(hunt.seeds for hunt in row.hunts)
         for name in {hunt.scenario for hunt in row.hunts if hunt.found and row.mutant in TARGETED_SCENARIOS}:
-            needed[name] = max(needed.get(name, 0), repeats_for(row.found, seeds))
+            needed[name] = max(needed.get(name, 0), _runs_to_detect(row.found, seeds))
     return dict(sorted(needed.items()))
 
 
@@ -368,3 +368,8 @@ def table(found: Sequence[Row], seeds: int) -> str:
     lines += ["| scenario | runs for 95% |", "|---|---|"]
     lines += [f"| {name} | {runs} |" for name, runs in weights(found).items()]
     return "\n".join(lines) + "\n"
+
+
+def _runs_to_detect(found: int, runs: int) -> int:
+    """Return the runs that find a mutant with 95% probability, at the rate that Laplace's rule estimates."""
+    return math.ceil(math.log(0.05) / math.log(1 - (found + 1) / (runs + 2)))

@@ -127,3 +127,13 @@ def test_a_combined_case_is_repeatable():
     name = "combined.release-DEL.hold-request.rival-passes"
     (bug,) = on_redis({name: Story(during=TWO_HOLDERS)}, (name,)).failures
     assert bug.repeatable
+
+
+@pytest.mark.parametrize(("accepted", "tolerated"), [(0, [True, True]), (1, [False, True])])
+def test_a_search_accepts_the_milder_symptom_of_an_accepted_bug(accepted, tolerated):
+    (bug,) = (result := found("race")).failures
+    answer = msgspec.structs.replace(bug, claim="answers")
+    result = Tolerance().apply(msgspec.structs.replace(result, failures=[msgspec.structs.replace(bug, also=(answer,))]))
+    name = result.parts[accepted].id
+    judged = Tolerance(accepted={name: Accepted(name, "known")}).apply(result)
+    assert [bool(part.tolerated) for part in judged.parts] == tolerated
