@@ -107,7 +107,7 @@ def test_a_finding_stays_ongoing_behind_a_worse_violation(tmp_path):
     assert "fencing" in {one["signature"]["claim"] for one in first}
     fencepost("suite", *["after.yaml"] * 5, cwd=tmp_path)
     now = {one.id: (one.state, one.nights[-1].seen) for one in storage.load(tmp_path / "store/findings")}
-    assert [now[one["id"]] for one in first] == [(State.ONGOING, 5)] * len(first)
+    assert [now[one["id"]] for one in first] == [(State.ONGOING, 6)] * len(first), "its replay is filed too"
 
 
 @pytest.mark.parametrize("stored", [False, True])
