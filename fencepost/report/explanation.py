@@ -210,10 +210,10 @@ def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Reco
     return told
 
 
-def with_logs(told: Explanation, folder: RunFolder) -> Explanation:
-    """Return the explanation with what the nodes of the run in `folder` logged around its steps."""
+def with_logs(told: Explanation, folder: RunFolder, moments: Sequence[int] = ()) -> Explanation:
+    """Return the explanation with what the nodes of the run in `folder` logged around its steps and `moments`."""
     faults = [(bar.start, bar.end) for row in told.rows for bar in row.bars if bar.kind is Kind.FAULT]
-    return replace(told, logs=node_logs.around(folder, told.moments, faults))
+    return replace(told, logs=node_logs.around(folder, [*told.moments, *moments], faults))
 
 
 def _explain_calls(

@@ -22,6 +22,7 @@ _JSON_FIELD = re.compile(r'"([\w@.-]+)": ?"((?:[^"\\]|\\.)*)')
 _LOGFMT_FIELD = re.compile(r'(?:^| )([\w@.-]+)=(?:"((?:[^"\\]|\\.)*)"|(\S*))')
 _LOGFMT = re.compile(r"\w+=\S.*\b(msg|message)=|(msg|message)=")
 _LEADING_TIME = re.compile(r"^ *\[?\d{4}-\d\d-\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +")
+_JAVA_PACKAGE = re.compile(r"(?<!\S)(?:[a-z]\w*\.){2,}(?=[A-Z])")
 _NUMBER = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _WARNING = re.compile(r"^[WEF]  |\b(WARN(ING)?|ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
 _ERROR = re.compile(r"^[EF]  |\b(ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
@@ -65,6 +66,11 @@ def gravity(text: str) -> int:
     return bool(_WARNING.search(text)) + bool(_ERROR.search(text))
 
 
+def reports_harm(text: str) -> bool:
+    """Return whether a line is a warning, an error, or about discarded state."""
+    return bool(gravity(text) or _OF_LOST_STATE.search(kind(text)))
+
+
 def untimed(text: str) -> str:
     """Return a line without the date and time at its start."""
     return _LEADING_TIME.sub("", text)
@@ -73,6 +79,8 @@ def untimed(text: str) -> str:
 def shortened(text: str, width: int) -> str:
     """Return a text within `width` columns, cut between words if it has any."""
     if len(text) <= width:
+        return text
+    if len(text := _JAVA_PACKAGE.sub("", text)) <= width:
         return text
     start = text[: width - 3]
     return f"{(start.rpartition(' ')[0] if ' ' in start[width // 2 :] else start[:-1]).rstrip()} ..."

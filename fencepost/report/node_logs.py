@@ -33,6 +33,8 @@ TELLING_MAX = 3
 RARE_MAX = 3
 #: Shown before and after the explained period. Errors that a fault causes are also logged this long after it.
 MARGIN_NS = 2_000_000_000
+#: A line gets its time when Fencepost reads it, up to this long after it was written.
+STAMP_LAG_NS = 100_000_000
 #: A finding keeps a longer log only for the explained period.
 KEPT_BYTES_MAX = 5_000_000
 #: The most lines of the period that are parsed.
@@ -121,6 +123,11 @@ def telling(folder: RunFolder, moments: Sequence[int], width: int) -> list[str]:
         with contextlib.suppress(OSError):
             ranking = _Ranking(moments)
             entries = _entries(ranking.read(file) if file == folder.timed_log(node) else ())
+            # A node may notice harm late, but a later election or restart has no part in it.
+            until = max(moments) + STAMP_LAG_NS
+            entries = (
+                one for one in entries if (one.time or 0) <= until or one.trace or log_lines.reports_harm(one.text)
+            )
             ranked += ((ranking.cost(one), node, one.time or 0, one.text) for one in entries if ranking.is_notable(one))
     chosen: dict[str, tuple[int, str]] = {}
     kinds = set()

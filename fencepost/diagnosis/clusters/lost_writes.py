@@ -127,6 +127,8 @@ def lost(incident: Incident, write: Operation) -> Diagnosis:
     )
     assert incident.wrong is not None
     ending = "ended it early" if incident.outlived_failover or incident.lost_renewals else "forgot it"
+    if incident.reuses_token and not incident.was_held:  # a node that miscounts has forgotten no grant
+        ending = "granted its token again"
     calls = write.index, incident.wrong.index
     return Diagnosis(f"lost {_noun(write)}", f"{summary} {ending}", origin=write.index, calls=calls)
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import checker
 from checker import Finding, History
-from checker.claims import asserted, replica_digests
+from checker.claims import asserted, leases, linearizable, replica_digests
 from checker.history import Event
 from checker.severity import is_safety, worst_first
 from fencepost import vocabulary
@@ -29,6 +29,8 @@ from fencepost.terminal_escaping import escape_controls
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
 MESSAGE_LINES_MAX = 12
+#: The checks whose messages have the nodes' own logs, or a proof that no order of the calls is possible.
+_WITH_REASONING = (replica_digests.CLAIM, linearizable.CLAIM, leases.CLAIM)
 _TO_REPRODUCE = "\n## To reproduce\n"
 
 
@@ -65,7 +67,9 @@ def write(
             elif _is_news(entry, entries):
                 entries.append(entry)
         bug_entry.write(folder.path, entries)
-    lines = _lines(folder, entries[0], explanation.with_logs(told, folder), results)
+    shown = {index for evidence in entries[0].evidence for index in evidence.events[:1]}
+    moments = [event.time for event in events if event.index in shown]
+    lines = _lines(folder, entries[0], explanation.with_logs(told, folder, moments), results)
     write_text(folder.issue, "\n".join(lines) + "\n")
 
 
@@ -197,14 +201,14 @@ def _lines(
 
 
 def _failed_checks(results: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a section with each check's first violation. The nodes' own evidence is not in `Seen`, so it is whole."""
+    """Yield a section with each check's first violation. It is whole if it says more than `Seen` can."""
     first: dict[str, Finding] = {}
     for finding in first_violations.in_order(finding for _, finding in explanation.in_reading_order(results)):
         first.setdefault(finding.claim, finding)
     yield "## The first violation of each check\n"
     for claim, finding in first.items():
         lines = f"{claim}: {finding.message}".splitlines()
-        is_whole = claim == replica_digests.CLAIM or not finding.operations
+        is_whole = claim in _WITH_REASONING or not finding.operations
         yield from (f"    {escape_controls(line)}" for line in lines[: MESSAGE_LINES_MAX if is_whole else 1])
     yield ""
 
