@@ -32,8 +32,17 @@ def shown_at(finding: Finding, events: Sequence[Event]) -> int:
         return min(last, max(call.end or call.index for call in finding.operations))
     if (time_s := _recorded_s(finding)) is not None:
         return max(0, bisect_right(events, time_s, key=lambda event: event.time / NANOSECONDS) - 1)
+    if term := re.search(r" led term (\d+)", finding.message):  # a node's own record of an election has no time
+        leaders = (event for event in events if event.f == "leader")
+        return next((one.index for one in leaders if ((one.value or {}).get("term") or 0) >= int(term[1])), last)
     # The index of `agreement` is one of the nodes' log.
     return last if finding.claim == replica_digests.CLAIM else min(last, int(data.get("index", last)))
+
+
+def has_time(finding: Finding) -> bool:
+    """Return whether `shown_at` is the moment of a violation, and not only one by which it had happened."""
+    is_of_event = "index" in finding.data and finding.claim != replica_digests.CLAIM
+    return bool(finding.operations) or is_of_event or _recorded_s(finding) is not None
 
 
 def _recorded_s(finding: Finding) -> float | None:

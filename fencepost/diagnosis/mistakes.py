@@ -14,7 +14,7 @@ import msgspec
 
 from checker.claims import availability, fencing, lost_lock, mutual_exclusion, release_answers, semaphore_permits
 from checker.claims.catalog import EXCLUSION
-from checker.history import Operation
+from checker.history import OPEN, Operation
 from checker.operations import CAMPAIGN_RAISED, LOST
 from checker.severity import is_safety
 from cluster.wire.log import Record
@@ -329,6 +329,8 @@ def _unchecked_renewal(blame: Blame) -> str | None:
         return f"{write.label} from {write.client.replace('-', ' ')} succeeded while client {holder} held the lock"
     if (renewal := blame.late_renewal) is None or blame.ignored_refusal(renewal):
         return None
+    if (blame.timeline.nodes or 1) > 1 and any(renewal.index < (one.end or OPEN) for one in blame.server_faults):
+        return None  # a node that had not seen the new owner may have checked the old one
     return f"client {blame.client(renewal)} renewed the lock after losing it to client {blame.client(blame.grants[-1])}"
 
 

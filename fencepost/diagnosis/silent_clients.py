@@ -5,7 +5,6 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import NamedTuple
 
-from checker.claims import unexpected_exceptions
 from checker.error_reasons import Reason
 from checker.history import Operation
 from checker.operations import LOST
@@ -30,7 +29,7 @@ def find(blame: Blame) -> Silence | None:
     if session_s is None or blame.faults or blame.on_files or blame.interventions:
         return None
     grant, last = _lost_grant(blame), blame.cited[-1]
-    if grant is None and blame.finding.claim != unexpected_exceptions.CLAIM:
+    if grant is None and last.reason is not Reason.RAISED:
         return None
     client = blame.client(grant or last)
     own = [one for one in blame.wire if (one.kind, one.client) == ("request", client_name(client))]

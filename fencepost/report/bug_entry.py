@@ -117,6 +117,11 @@ class BugEntry:
         dropped = [*callers[-1:], *callers[:-1], *callees][CALLERS_MAX:]
         return replace(self, where=tuple(line for place, line in enumerate(self.where) if place not in dropped))
 
+    def _for_summary(self) -> BugEntry:
+        """Return the entry for a list of bugs, which must fit a screen. A place with its cause needs no steps."""
+        is_explained = self.id and self.where and self.cause
+        return replace(self, steps=() if is_explained else self.steps).with_few_callers()
+
     def shown_with(self, *rows: Row, replay: str = "") -> BugEntry:
         """Return the entry with what only its reader's situation can add."""
         return replace(self, more=(*self.more, *rows), replay=replay or self.replay)
@@ -143,7 +148,7 @@ class BugEntry:
     def lines(self, prefix: str = "", *, verbose: bool = False) -> Iterator[str]:
         """Yield the entry for a terminal, with control characters escaped. `prefix` is a text such as "1. "."""
         yield from wrapped(prefix, self.sentence)
-        for name, text in (self if verbose else self.with_few_callers()).rows():
+        for name, text in (self if verbose else self._for_summary()).rows():
             label = " " * len(prefix) + (name and f"{name}:").ljust(8)
             if name == "Docs":  # here, the reader can start Fencepost as this process was started
                 yield indented(label + command(["docs", self.docs]))

@@ -19,6 +19,7 @@ from fencepost.diagnosis.blame import Blame, start_of
 from fencepost.diagnosis.client_traces import Traces
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.wording import FAULTS_MAX
+from fencepost.diagnosis.first_violations import has_time
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.explanation import Explanation
@@ -61,6 +62,8 @@ class LibraryRun:
 def when(finding: Finding, cluster: Cluster) -> str:
     """Return the last faults during a violation, or else the last one before it."""
     earlier = [fault for fault in cluster.timeline.faults if fault.took_effect and fault.start_s <= cluster.shown_s]
+    if earlier and not finding.faults and not has_time(finding):
+        return "at a moment that the history does not show"
     cited = {fault.id for fault in finding.faults}
     during = [fault for fault in earlier if fault.id in cited or cluster.shown_s <= (fault.end_s or math.inf)]
     if during:

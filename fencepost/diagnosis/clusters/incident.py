@@ -170,7 +170,8 @@ class Incident:
         calls = self.cluster.history.by_key[grant.key]
         if any(_may_have_freed(call, grant, answer) for call in calls):
             return False
-        if [grant.index, answer.index] == self.finding.data.get("operations", [])[-2:]:
+        data = self.finding.data
+        if [grant.index, answer.index] == data.get("operations", [])[-2:] and "late_renewal" not in data:
             return True  # the checker knows more about when a waiter's lease began
         own = calls_by_grant(calls, ("renew",)).get(grant.index, ())
         leased = max((grant, *(call for call in own if call.outcome == "ok" and call.end < answer.end)), key=_position)

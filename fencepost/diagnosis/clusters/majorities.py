@@ -17,7 +17,8 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
     if not is_safety(incident.finding.claim):
         return None
     cluster = incident.cluster
-    served = ((call, node) for call in incident.cited if (node := lone_server(call, incident)) is not None)
+    late = (call for call in cluster.history.operations if call.index == incident.finding.data.get("late_renewal"))
+    served = ((call, node) for call in (*incident.cited, *late) if (node := lone_server(call, incident)) is not None)
     call, node = next(served, (None, None))
     if call is None or node is None:
         return None

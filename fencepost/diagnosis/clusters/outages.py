@@ -92,8 +92,10 @@ def one_kind_of_call_fails(incident: Incident) -> Diagnosis | None:
     first = min(call.index for call in incident.cited if call.f == last.f and is_failure(call))
     period = [call for call in cluster.history.operations if first <= call.index and call.last_time <= last.last_time]
     failed = [call for call in period if call.f == last.f]
-    worked = {call.f for call in period if call.outcome == "ok" and call.node == last.node}
-    if len(failed) < 2 or not worked or failed != list(filter(is_failure, period)):
+    # Another node may be down, and fail every call.
+    others = [call for call in period if call.f != last.f and call.node == last.node]
+    worked = {call.f for call in others if call.outcome == "ok"}
+    if len(failed) < 2 or not worked or any(map(is_failure, others)) or not all(map(is_failure, failed)):
         return None
     before = cluster.between(0, first)
     when = wording.when(before[-wording.FAULTS_MAX :], cluster)
@@ -101,8 +103,8 @@ def one_kind_of_call_fails(incident: Incident) -> Diagnosis | None:
         restarted = " after its restart" * (leader.node in cluster.restarted(before, leader.index))
         when += "; " * bool(when) + f"{cluster.named(leader.node)} took over{restarted}"
     lasted = wording.duration((last.last_time - failed[0].invoke.time) / NANOSECONDS)
-    others = wording.listed(f"{wording.noun(f)}s" for f in worked)
-    summary = f"all {len(failed)} {wording.noun(last.f)}s in {lasted} failed, while {others} succeeded"
+    served = wording.listed(f"{wording.noun(f)}s" for f in worked)
+    summary = f"all {len(failed)} {wording.noun(last.f)}s in {lasted} failed, while {served} succeeded"
     return Diagnosis("partial outage", summary, when)
 
 

@@ -13,7 +13,7 @@ from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import is_grant
 from fencepost.diagnosis.facts import calls, nodes, outage, witness
-from fencepost.diagnosis.facts.fact import Fact
+from fencepost.diagnosis.facts.fact import Fact, invocations
 from fencepost.diagnosis.facts.requests import Requests
 from fencepost.diagnosis.first_violations import shown_at
 
@@ -45,7 +45,8 @@ def of_violation(
     found = nodes.faults_and_leaders(cluster, start, end, decisive, on_lock)
     found += calls.facts(on_lock, decisive, cluster, Requests(wire, cluster), end, [fact.time for fact in found])
     if is_outage and (cluster.size > 1 or not on_lock):
-        found += outage.facts(decisive, cluster, end)
+        listed = set(invocations(on_lock))
+        found += (fact for fact in outage.facts(decisive, cluster, end) if not listed.issuperset(fact.events))
     found += witness.facts(finding, cluster, start)
     found += nodes.reports(finding, cluster, start, end, diagnosis.node if diagnosis else None)
     return sorted(found, key=lambda fact: fact.time)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from checker.claims import availability, recovery
+from checker.claims import availability, minority_outages, recovery
 from checker.error_reasons import HELD, Reason
 from checker.faults.clock_shifts import declared_shifts
 from checker.faults.traits import Effect, traits
@@ -30,6 +30,8 @@ def _is_outage(blame: Blame, last: Operation) -> bool:
     """Return whether calls ended with errors after the faults, and not with refusals."""
     if blame.finding.claim != availability.CLAIM or last.error == HELD or last.outcome == "ok":
         return False
+    if blame.finding.data.get("kind") == minority_outages.KIND:
+        return True
     healed = max(fault.end or fault.start for fault in blame.server_faults)
     asked = [call for call in blame.history.by_key[last.key] if healed < call.index <= last.index]
     unknown = (call for call in asked if call.outcome == "info" and call.reason is not Reason.STAGED)

@@ -97,7 +97,7 @@ def listed(result: LockTestResult, *, drawn: bool = False) -> list[tuple[BugEntr
 def _is_aftermath(bug: Failure, symptom: Failure) -> bool:
     """Return whether a symptom followed an ended session, or showed only in the run in which a cluster lost a write."""
     if _ends_sessions(bug) and not bug.tolerated:
-        return symptom.violated == unexpected_exceptions.CLAIM
+        return _ends_sessions(symptom) or symptom.shown_claim == unexpected_exceptions.CLAIM
     lost_a_write = bug.safety and bug.diagnosis is not None and not bug.tolerated
     return lost_a_write and not symptom.safety and bug.folder == symptom.folder and len(symptom.cases) == 1
 

@@ -82,9 +82,9 @@ def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
     ),
 )
 def test_a_hint_comes_with_its_evidence(name, word, tmp_path):
-    entry = entry_of(replayed(name, tmp_path).failures[0])
+    entry = entry_of(replayed(name, tmp_path).failures[0], tmp_path, drawn=False)
     assert word in entry.hint
-    assert entry.seen
+    assert entry.steps
 
 
 @pytest.mark.parametrize(

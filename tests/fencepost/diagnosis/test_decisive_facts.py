@@ -9,13 +9,13 @@ from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.findings import same_bug
 from fencepost.locktest.results import bug_entries
-from fencepost.report import bug_entry, request_diagram
+from fencepost.report import bug_entry, request_diagram, run_entries
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report, step_table
 from tests.fencepost.diagnosis import recorded_clusters
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
-from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, diagnosis_of, finding_of
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing, diagnosis_of, finding_of
 from tests.fencepost.locktest import constructed_runs
 from tests.fencepost.locktest.replay import replayed
 
@@ -76,6 +76,30 @@ def test_a_replica_that_stays_behind_is_one_entry_with_its_own_log(tmp_path):
     bug_report.write(folder, results.to_dict(), recording.events)
     (entry,) = bug_entry.read(tmp_path)
     assert (entry.claim, entry.covers, entry.logs) == ("asserted", ("available",), ("n1  ERROR no such lease",))
+
+
+def test_a_cut_off_leader_s_late_renewal_is_no_mistake_of_the_client():
+    cut = leader(0, "n1"), grant(1, 1), fault("partition", "n1", 2), leader(4, "n2")
+    run = history(*cut, grant(70, 2), call(71, 1, "renew lease_ms=60000", "ok"))
+    finding = finding_of(run, EXCLUSION, PINNED)
+    assert mistakes.recognize(Blame(finding, run, [], 4)) is None
+    assert diagnosis_of(finding, run, PINNED).name == "served without a majority"
+
+
+def test_a_dead_node_does_not_hide_that_only_one_kind_of_call_fails():
+    checks = call(10, 1, "lost", "info timeout"), call(50, 1, "lost", "info timeout")
+    others = grant(20, 1, key="b"), call(30, 3, "acquire", "info timeout", key="c")
+    run = history(fault("kill", "n3", 1), grant(5, 1), *checks, *others)
+    finding = citing("available", *(one for one in run.operations if one.f == "lost"))
+    assert diagnosis_of(finding, run, PINNED).name == "partial outage"
+
+
+def test_a_violation_without_a_time_is_placed_by_its_term_and_blames_no_fault():
+    run = history(*FAILOVER, fault("pause", "n2", 20))
+    finding = checker.Finding("agreement", checker.Verdict.INVALID, "n2 and n3 both led term 9")
+    cluster = Cluster.at(finding, run, PINNED)
+    assert "pause" not in str(facts.of_violation(finding, cluster))
+    assert "kill" not in run_entries.when(finding, cluster)
 
 
 def test_the_steps_of_a_roaming_client_name_no_node():
