@@ -232,6 +232,9 @@ class _Search(Generic[Run]):
         controls = [(f"without the {kind}", outline) for kind, outline in _dropped(story.outline)]
         controls += [(f"with only a {kind} instead", outline) for kind, outline in weakened(story.outline)]
         with contextlib.suppress(OutOfTimeError):
+            # The story was chosen for failing. These runs are free of that bias, and each control then needs fewer.
+            while controls and not story.misses and story.seen < 2 * SAMPLE:
+                self._repeat(story)
             for what, outline in controls:
                 while story.clean_runs_left(outline):
                     performance = self._perform(outline, _control_rounds(story, outline), f"{what}, to test the cause")

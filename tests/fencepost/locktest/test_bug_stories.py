@@ -2,6 +2,7 @@
 
 import dataclasses
 import math
+import threading
 from datetime import UTC, datetime
 from types import SimpleNamespace
 from unittest import mock
@@ -10,6 +11,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from fencepost.console import progress
 from fencepost.findings import storage
 from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.results.result import Failure
@@ -131,3 +133,18 @@ def test_a_suite_shows_an_exception_and_keeps_the_run(tmp_path, problem):
         assert list(stories.added_to([entry], math.inf)) == [entry]
     is_error = isinstance(problem, KeyError)
     assert ("KeyError: 'n7'" in "".join(said), stories.interrupted) == (is_error, not is_error)
+
+
+def test_a_log_gets_no_progress_lines_while_a_reduction_prints_its_trials(monkeypatch):
+    def lines(status):
+        """Return how many lines two ticks print."""
+        over = mock.Mock(**{"wait.side_effect": [False, False, True]})
+        monkeypatch.setattr(progress, "threading", SimpleNamespace(Event=lambda: over, Thread=threading.Thread))
+        with progress.shown(status, console := mock.Mock(is_terminal=False)):
+            pass
+        return console.print.call_count
+
+    status = progress.Status()
+    with status.narrated("trying short stories"):
+        assert lines(status) == 0
+    assert lines(status) > 0

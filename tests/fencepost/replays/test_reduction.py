@@ -65,7 +65,7 @@ def bug_of(*enough, otherwise=Shown.NOTHING, runs=math.inf):
 )
 def test_only_the_mildest_needed_fault_is_left_and_blamed(enough, left, not_with):
     story = reducer.reduce([OUTLINE], bug_of(*enough))
-    assert (kinds(story.outline), story.needs, story.not_with, story.seen) == ([left], (left,), not_with, 3)
+    assert (kinds(story.outline), story.needs, story.not_with, story.seen) == ([left], (left,), not_with, 6)
 
 
 @pytest.mark.parametrize("otherwise", [Shown.DID_NOT_HAPPEN, Shown.NO_VERDICT, Shown.OTHER_BUG])

@@ -20,6 +20,7 @@ from fencepost.findings.sightings import Sighting
 from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.periods.searcher import Searcher
 from fencepost.locktest.results import terminal
+from fencepost.replays.reduction import failed_drafts
 from fencepost.store import disk_space, layout
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.findings_update import conclude
@@ -176,3 +177,18 @@ def test_the_trials_of_a_killed_reduction_are_no_runs_and_gc_deletes_them(tmp_pa
         monkeypatch.setattr(Harness, "alive", lambda _, is_alive=is_alive: is_alive)
         fencepost("gc", "--age", "1ms", "--delete", cwd=tmp_path)
         assert trials.exists() is is_alive
+
+
+@pytest.mark.slow
+def test_the_record_of_a_reduction_reaches_the_next_night(search, tmp_path, monkeypatch):
+    found = []
+
+    def find(stories, *_):
+        (finding,) = set(stories.findings.values())
+        found.append((finding / failed_drafts.FILE).exists())
+        (finding / failed_drafts.FILE).write_text("[]")
+
+    monkeypatch.setattr(BugStories, "find", find)
+    for _ in range(2):
+        search(models.ElectionRepeatsTokens, tmp_path / "store")
+    assert found == [False, True]
