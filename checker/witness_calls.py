@@ -6,7 +6,7 @@ held lock is no further holder, and its failures during a fault say nothing abou
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 from typing import Any, NamedTuple
 
@@ -26,14 +26,27 @@ class Answer(StrEnum):
     ERROR = "error"
 
 
+class Owner(NamedTuple):
+    """What can have a session of its own: one instance of the adapter in one client's process."""
+
+    client: int
+    instance: int = 0
+
+
+def owner_of(client: int, value: Mapping[str, Any]) -> Owner | None:
+    """Return the owner of a client's call with this value; None for a forked child, whose session is not known."""
+    instance = value.get("instance", 0)
+    return None if value.get("child") or not isinstance(instance, int) else Owner(client, instance)
+
+
 class Call(NamedTuple):
-    """An acquire or a release, with its times in nanoseconds. `client` is None if a witness made it."""
+    """An acquire or a release, with its times in nanoseconds. A witness's call has no `owner`."""
 
     position: int
     f: str
     key: str
     node: str | None
-    client: int | None
+    owner: Owner | None
     began: int
     ended: int
     answer: Answer
@@ -54,6 +67,7 @@ class Report(msgspec.Struct, frozen=True, omit_defaults=True):
     answer: Answer
     began_ns: int
     client: int | None = None
+    instance: int = 0
 
     def to_value(self) -> dict[str, Any]:
         value: dict[str, Any] = msgspec.to_builtins(self)
@@ -70,4 +84,5 @@ def calls_in(events: Iterable[Event]) -> Iterator[Call]:
         except msgspec.ValidationError:
             continue
         began = min(report.began_ns, event.time)
-        yield Call(event.index, report.call, event.key, event.node, report.client, began, event.time, report.answer)
+        owner = None if report.client is None else Owner(report.client, report.instance)
+        yield Call(event.index, report.call, event.key, event.node, owner, began, event.time, report.answer)

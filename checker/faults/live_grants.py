@@ -33,7 +33,7 @@ from checker.faults.grant_evidence import completed
 from checker.intervals import between
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import Operation, refused
-from checker.witness_calls import Answer, Call
+from checker.witness_calls import Answer, Call, owner_of
 
 BEGAN = attrgetter("began")
 
@@ -70,7 +70,7 @@ class LiveGrants:
         return {proof.grant.position: proof for proof in proofs}
 
     def _of_control(self, calls: Sequence[Call]) -> Proof | None:
-        if not calls or calls[0].client is None or not calls[0].is_grant:
+        if not calls or calls[0].owner is None or not calls[0].is_grant:
             return None
         refusals = list(takewhile(attrgetter("is_refusal"), calls[1:]))
         for first, again in reversed(list(pairwise(refusals))):
@@ -89,8 +89,8 @@ class LiveGrants:
         else:
             answer = Answer.ERROR
             ended = self._impacts.delivered_by(operation, ended)
-        client, began = self._impacts.client(operation), operation.invoke.time
-        return Call(operation.index, operation.f, operation.key, operation.node, client, began, ended, answer)
+        owner, began = owner_of(self._impacts.client(operation), operation.value), operation.invoke.time
+        return Call(operation.index, operation.f, operation.key, operation.node, owner, began, ended, answer)
 
     def _proofs_of(self, key: str) -> Iterator[Proof]:
         calls = sorted([*map(self.call, self._operations[key]), *self._witnessed[key]], key=BEGAN)

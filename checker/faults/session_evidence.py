@@ -19,9 +19,10 @@ from typing import Any, NamedTuple
 
 from checker.faults.fault_scope import Impacts, nanoseconds
 from checker.faults.live_grants import LiveGrants, Proof
-from checker.operations import Operation, is_answered, thread_of
+from checker.operations import Operation, is_answered
 from checker.promises import Promises
 from checker.timeline import NANOSECONDS, Timeline
+from checker.witness_calls import Owner, owner_of
 
 #: A silence below this share of the timeout ends no session that was renewed when it began. The rest allows for a
 #: follower, which passes renewals on to the leader with a delay.
@@ -93,21 +94,20 @@ class SessionEvidence:
             return
         if (own := self._live.proofs.get(grant.index)) is not None:
             yield Sign(Source.GRANT, own)
-        if not (self._shared and _is_of_main_session(grant)):
+        if not self._shared or (owner := self._owner(grant)) is None:
             return
-        for control in self._controls[self._impacts.client(grant)]:
+        for control in self._controls[owner]:
             if control.grant.ended <= grant.invoke.time:
                 yield Sign(Source.CONTROL_LOCK, control)
         if self._promises.session == "per-connection" and (timeout_s := self._promises.session_timeout_s):
             yield Sign(Source.CONTACT, self._contact(grant, time, nanoseconds(timeout_s * SAFE_SILENCE)))
 
     @cached_property
-    def _controls(self) -> defaultdict[int | None, list[Proof]]:
-        apart = {call.index for call in self._operations if not _is_of_main_session(call)}
-        controls: defaultdict[int | None, list[Proof]] = defaultdict(list)
-        for position, proof in self._live.proofs.items():
-            if proof.firm and position not in apart:
-                controls[proof.grant.client].append(proof)
+    def _controls(self) -> defaultdict[Owner | None, list[Proof]]:
+        controls: defaultdict[Owner | None, list[Proof]] = defaultdict(list)
+        for proof in self._live.proofs.values():
+            if proof.firm:
+                controls[proof.grant.owner].append(proof)
         return controls
 
     def _contact(self, grant: Operation, time: int, silence_ns: int) -> Proof:
@@ -119,19 +119,16 @@ class SessionEvidence:
             # After an error, an application may close its session and open another.
             if not is_answered(call) or call.last_time - latest.invoke.time >= silence_ns or latest.invoke.time > time:
                 break
-            if (call.f, call.outcome) == ("acquire", "ok"):
+            if (call.f, call.outcome) == ("acquire", "ok") and self._owner(call) == self._owner(grant):
                 latest = call
         return Proof(self._live.call(grant), latest.invoke.time, firm=True, events=(latest.index,))
 
     @cached_property
     def _by_client(self) -> defaultdict[int, list[Operation]]:
         calls: defaultdict[int, list[Operation]] = defaultdict(list)
-        for call in filter(_is_of_main_session, self._operations):
+        for call in self._operations:
             calls[self._impacts.client(call)].append(call)
         return calls
 
-
-def _is_of_main_session(call: Operation) -> bool:
-    """Return whether the call was made neither by a forked child nor on another instance of the adapter."""
-    child, _ = thread_of(call)
-    return not child and not call.value.get("instance")
+    def _owner(self, acquire: Operation) -> Owner | None:
+        return owner_of(self._impacts.client(acquire), acquire.value)

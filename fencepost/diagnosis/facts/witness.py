@@ -26,10 +26,10 @@ def facts(finding: Finding, cluster: Cluster, start: int) -> Iterator[Fact]:
     for call in calls_in(cluster.history.events[start : max(proof, default=0) + 1]):
         if call.position in proof or (call.f, call.key) == ("acquire", finding.key):
             stage = sum(position < call.position for position in proof)
-            lines[stage, call.f, call.key, call.client, call.answer].append(call)
+            lines[stage, call.f, call.key, call.owner, call.answer].append(call)
     for calls in lines.values():
         first = calls[0]
-        who = "a witness" if first.client is None else f"client {first.client}"
+        who = "a witness" if first.owner is None else f"client {first.owner.client}"
         if (nodes := {cluster.named(call.node) for call in calls if call.node}) and not cluster.roams:
             who += f" of {wording.listed(nodes)}"
         lock = "the lock" if first.key == finding.key else "the holder's older lock"

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from checker.bounds import RELEASED_NS
 from checker.error_reasons import HELD, NOT_HELD
 from checker.history import NEMESIS
-from checker.witness_calls import WITNESS, Answer, Report
+from checker.witness_calls import WITNESS, Answer, Owner, Report
 from cluster.libraries.clients import LibraryClient, LibraryClients
 from cluster.systems.base import NodeUnreachable, Outcome
 from workloads.op_dispatch import Recorder
@@ -40,21 +40,21 @@ class RecordedCalls:
         tag = uuid.uuid4().hex[:8]
         self.fresh_keys = (f"{key_prefix}w{tag}-{number}" for number in itertools.count(1))
 
-    async def acquire(self, caller: LibraryClient, key: str, node: str, client: int | None = None) -> Outcome:
-        return await self._recorded("acquire", caller.acquire(key, self._lease_ms, 0), key, node, client)
+    async def acquire(self, caller: LibraryClient, key: str, node: str, owner: Owner | None = None) -> Outcome:
+        return await self._recorded("acquire", caller.acquire(key, self._lease_ms, 0), key, node, owner)
 
     async def release(
-        self, caller: LibraryClient, key: str, grant: Outcome, node: str, client: int | None = None
+        self, caller: LibraryClient, key: str, grant: Outcome, node: str, owner: Owner | None = None
     ) -> Outcome:
-        return await self._recorded("release", caller.release(key, (grant.value or {})["grant"]), key, node, client)
+        return await self._recorded("release", caller.release(key, (grant.value or {})["grant"]), key, node, owner)
 
-    async def _recorded(self, f: str, call: Awaitable[Outcome], key: str, node: str, client: int | None) -> Outcome:
+    async def _recorded(self, f: str, call: Awaitable[Outcome], key: str, node: str, owner: Owner | None) -> Outcome:
         began = self.clock()
         outcome = Outcome("info")
         try:
             outcome = await call
         finally:
-            report = Report(f, answer_of(outcome), began, client)
+            report = Report(f, answer_of(outcome), began, *(owner or ()))
             self.record(NEMESIS, "info", WITNESS, key=key, node=node, value=report.to_value())
         return outcome
 

@@ -22,6 +22,7 @@ from typing import Any
 from checker.faults.traits import traits
 from checker.history import Event
 from checker.operations import Operation, is_answered, operation_of
+from checker.witness_calls import Owner, owner_of
 from cluster.concurrency import all_of
 from fencepost.runs.witness.control_locks import ControlLocks
 from fencepost.runs.witness.probes import CALL_S, RETRY_S, Probes
@@ -49,6 +50,7 @@ class _Hold:
     grant: Operation
     names: dict[str, Any]
     thread: int
+    owner: Owner | None
     stage: _Stage = _Stage.HELD
     #: The search for the nodes that can be asked, which begins at the rival's grant.
     serving: asyncio.Task[list[str]] | None = None
@@ -84,12 +86,12 @@ class Witness:
         self._examined: list[_Hold] = []
         self._tasks: set[asyncio.Task[Any]] = set()
         self._failure: BaseException | None = None
-        self._taking: set[int] = set()
+        self._taking: set[Owner] = set()
         #: The position of the servers' latest fault, and the nodes that have granted a lock since.
         self._fault_at = -1
         self._served: set[str] = set()
         #: The clients that were challenged for a lock that they had held through a fault.
-        self._challenged: set[int] = set()
+        self._challenged: set[Owner | None] = set()
 
     async def begin(self) -> None:
         await self._controls.begin(with_threads=self._lanes > 1)
@@ -115,7 +117,8 @@ class Witness:
         """Examine the remaining overlaps, and the control locks of the `served` clients. The workload must be over."""
         await self._clients.run(self.releases())
         await self.settled()
-        await all_of(self._controls.end(client, examines=client in self._challenged) for client in served)
+        owners = [owner for owner in self._controls.owners if owner.client in served]
+        await all_of(self._controls.end(owner, examines=owner in self._challenged) for owner in owners)
 
     async def close(self) -> BaseException | None:
         """Stop all calls, and return the exception with which an examination has failed, if any."""
@@ -149,11 +152,13 @@ class Witness:
             return
         others = [hold for hold in holds if hold.thread != thread]
         if is_answered(call):
-            self._challenged.update(self._client(hold.thread) for hold in others if hold.grant.end < self._fault_at)
+            self._challenged.update(hold.owner for hold in others if hold.grant.end < self._fault_at)
         if (grant := names(completion)) is None:
             return
-        self._holds[call.key] = [*holds, _Hold(call, grant, thread)]
-        self._controls.note_grant(self._client(thread))
+        owner = owner_of(self._client(thread), call.value)
+        self._holds[call.key] = [*holds, _Hold(call, grant, thread, owner)]
+        if owner is not None:
+            self._controls.note_grant(owner)
         if call.index > self._fault_at:
             self._served.add(self._clients.node(thread))
         for hold in others:
@@ -173,10 +178,7 @@ class Witness:
 
     def admits(self, op: Op) -> bool:
         """Return whether the workload's call may start now. If not, the interpreter is woken when that may change."""
-        if op.f == "acquire" and self._is_due_a_control(client := self._client(op.thread)):
-            self._taking.add(client)
-            self._start(self._take_control(client))
-        if op.thread in self._controls.borrowed or self._client(op.thread) in self._taking:
+        if op.thread in self._controls.borrowed or (op.f == "acquire" and self._awaits_control(op)):
             return False
         if op.f == "acquire":
             return all(hold.grant.key != op.key for hold in self._examined)
@@ -190,25 +192,35 @@ class Witness:
             hold.stage = _Stage.MAY_RELEASE
         return hold.stage is _Stage.MAY_RELEASE
 
-    def _is_due_a_control(self, client: int) -> bool:
+    def _awaits_control(self, acquire: Op) -> bool:
+        """Return whether a control lock is being taken for the acquire's owner. Begin that if it is due."""
+        if (owner := owner_of(self._client(acquire.thread), acquire.value or {})) is None:
+            return False
+        self._controls.note_acquire(owner, acquire)
+        if self._is_due_a_control(owner):
+            self._taking.add(owner)
+            self._start(self._take_control(owner))
+        return owner in self._taking
+
+    def _is_due_a_control(self, owner: Owner) -> bool:
         """Return whether the client needs a control lock, and can probably get one without delay."""
         has_had_faults = self._fault_at >= 0
-        if client in self._taking or (has_had_faults and self._clients.node(client) not in self._served):
+        if owner in self._taking or (has_had_faults and self._clients.node(owner.client) not in self._served):
             return False
-        return self._controls.is_due(client, after_silence=has_had_faults and not self._scripted)
+        return self._controls.is_due(owner, after_silence=has_had_faults and not self._scripted)
 
-    async def _take_control(self, client: int) -> None:
+    async def _take_control(self, owner: Owner) -> None:
         try:
-            await self._controls.take(client)
+            await self._controls.take(owner)
         finally:
-            self._taking.remove(client)
+            self._taking.remove(owner)
 
     # ---- examinations
 
     async def _examine_session(self, hold: _Hold, serving: asyncio.Task[list[str]], rival_node: str) -> None:
-        if nodes := await serving:
+        if hold.owner is not None and (nodes := await serving):
             node = rival_node if rival_node in nodes else nodes[0]  # if the session has ended, that node knows
-            await self._controls.examine(self._client(hold.thread), hold.grant.invoke.time, node)
+            await self._controls.examine(hold.owner, hold.grant.invoke.time, node)
 
     async def _examine_grant(self, hold: _Hold) -> None:
         assert hold.serving is not None

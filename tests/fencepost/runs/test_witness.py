@@ -34,6 +34,7 @@ class Service:
         self.damage, self.delay_s, self.checks_owner, self.silent = damage, delay_s, checks_owner, silent
         self.connection_count = lambda _: connections
         self.owners, self.free_at, self.stale = {}, {}, set()
+        self.instances = {}
         self.numbers = itertools.count(1)
 
     async def connect(self, name, _timeout_s=0):
@@ -45,16 +46,18 @@ class Service:
         elif self.damage == "deleted":
             del self.owners["k"]
         elif self.damage == "expired":
-            self.owners = {key: owner for key, owner in self.owners.items() if owner != "client-0"}
+            ended = "client-0", self.instances["k"]
+            self.owners = {key: owner for key, owner in self.owners.items() if (owner, self.instances[key]) != ended}
 
 
 class Client:
     gone = is_hung = False
 
     def __init__(self, service, name):
-        self.service, self.name = service, name
+        self.service, self.name, self.instance = service, name, 0
 
-    def using(self, **_):
+    def using(self, instance=0, **_):
+        self.instance = instance
         return self
 
     def kill_on_close(self):
@@ -63,13 +66,15 @@ class Client:
     async def close(self):
         pass
 
+    fork = drop = close
+
     async def acquire(self, key, _lease_ms, _wait_ms):
         service, node = self.service, NODE_OF[self.name]
         await asyncio.sleep(1000 if node == service.silent else 0.01)
         if (node, key) not in service.stale:
             if key in service.owners or now_s() < service.free_at.get(key, 0):
                 return Outcome("fail", error="held")
-            service.owners[key] = self.name
+            service.owners[key], service.instances[key] = self.name, self.instance
         return Outcome("ok", {"grant": next(service.numbers)})
 
     async def release(self, key, _grant):
@@ -81,15 +86,17 @@ class Client:
         return Outcome("ok", {"unconfirmed": True})
 
 
-def acquire(at_s, client):
-    return Step(at_s * S, client, "acquire", "k", (("lease_ms", 3000), ("wait_ms", 0)), f"g{client}")
+def acquire(at_s, client, instance=0):
+    return Step(
+        at_s * S, client, "acquire", "k", (("lease_ms", 3000), ("wait_ms", 0), ("instance", instance)), f"g{client}"
+    )
 
 
 def release(at_s, client, **more):
     return Step(round(at_s * S), client, "release", "k", (), f"g{client}", **more)
 
 
-async def perform(service, releases, killed_s):
+async def perform(service, releases, killed_s, instance):
     events, began_s = [], now_s()
 
     def clock():
@@ -121,15 +128,15 @@ async def perform(service, releases, killed_s):
     clients.supervise(witness.admits, witness.see)
     await witness.begin()
     record("nemesis", "info", "phase", value={"name": "main", "clients": 2, "nodes": 3})
-    await asyncio.gather(faults(), clients.run(scripted([acquire(1, 0), acquire(12, 1), *releases])))
+    await asyncio.gather(faults(), clients.run(scripted([acquire(1, 0, instance), acquire(12, 1), *releases])))
     await witness.conclude([0, 1])
     assert await witness.close() is None
     return events
 
 
-def judged(service, releases=(), killed_s=0):
+def judged(service, releases=(), killed_s=0, instance=0):
     with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
-        events = runner.run(perform(service, releases, killed_s))
+        events = runner.run(perform(service, releases, killed_s, instance))
     return checker.check(events, ["mutual-exclusion"], Options(promises=PROMISES)).claims["mutual-exclusion"]
 
 
@@ -161,6 +168,11 @@ def test_a_deleted_grant_is_reported_if_the_control_lock_shares_its_session(rele
 def test_an_ended_session_stays_exempt_whenever_a_lock_delay_ends(delay_s, checks_owner):
     result = judged(Service("expired", delay_s=delay_s, checks_owner=checks_owner), RELEASES["holder first"])
     assert (result.verdict, len(result.excused)) == ("valid", 1)
+
+
+@pytest.mark.parametrize(("damage", "verdict"), [("deleted", "invalid"), ("expired", "valid")])
+def test_each_instance_of_an_adapter_has_its_own_session(damage, verdict):
+    assert judged(Service(damage), instance=2).verdict == verdict
 
 
 def test_a_script_whose_rival_waits_for_the_late_release_goes_on():
