@@ -8,6 +8,7 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import threading
 import time
 import uuid
@@ -21,7 +22,7 @@ PHANTOM = "phantom"
 
 def planted_kind(key):
     """Return the bug that this key gets now, if any. A control lock gets none, because it is not a second holder."""
-    if not os.environ.get("PLANTED") or key.startswith("w"):
+    if not os.environ.get("PLANTED") or re.search(r"w[0-9a-f]{8}-", key):
         return None
     kind = ("alive", "deleted")[zlib.crc32(key.encode()) % 2]
     try:

@@ -85,7 +85,7 @@ def with_witness(found: Finding, history: History, exemptions: Exemptions) -> Fi
     if "holder" not in found.data or found.key is None:
         return found
     holder = next(call for call in history.by_key[found.key] if call.index == found.data["holder"])
-    if (sign := exemptions.outlived_rival(holder)) is None:
+    if (sign := exemptions.outlived_rival(holder)) is None or sign.proof.ambiguous:
         return found
     message = f"{found.message}\n{sign.describe()}" if found.verdict is Verdict.INVALID else found.message
     return replace(found, message=message, data={**found.data, "witness": sign.to_dict()})

@@ -62,13 +62,15 @@ STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-los
 SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
 HONOURED, LATE_WRITE = "honoured", "late-write"
 NO_EXPIRY, OTHER_CLOCK = "no-expiry", "other-clock"
-LAGGING_NODE, SLEEPING_WAITER = "lagging-node", "sleeping-waiter"
+LAGGING_NODE, BLIND_RELEASE, SLEEPING_WAITER = "lagging-node", "blind-release", "sleeping-waiter"
 #: A finding gets the first doubt that explains it, so starvation is named only if nothing else does.
 UNCERTAIN_CAUSES = {
     HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
     " wrong; if a release succeeds even without the lock, list `answers` as unpromised",
     LAGGING_NODE: "a node refused the lock until the first holder released it, so both held it unless that node was"
     " lagging; ask it repeatedly before that release",
+    BLIND_RELEASE: "the lock stayed taken until the first holder released it, so either both held it, or that release"
+    " freed the lock of an acquire that had got no answer",
     LATE_WRITE: "an acquire wrote to the server after a fault and then succeeded, so both held the lock if that write"
     " was to the lock; let the adapter's `release` or `held` report a lost lock",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
@@ -410,6 +412,8 @@ class Exemptions:
         """
         if (sign := self.outlived_rival(grant)) is None or _loses_state(threat):
             return [threat]
+        if sign.proof.ambiguous:
+            return [threat] if threat.sure else _not_before(threat, 0, sign.proof.alive_at, BLIND_RELEASE)
         is_brief = self.silence_ns(threat, grant) < SAFE_SILENCE * self._margin_ns(grant) / RENEWED_WITH_LEFT
         if sign.proof.firm or threat.doubt or (is_brief and threat.reason != CLOSED):
             return [] if sign.source is Source.GRANT else _not_before(threat, sign.proof.alive_at, 0, LAGGING_NODE)

@@ -4,8 +4,8 @@ A refusal alone shows little: a lock delay or a leftover contender refuses too. 
 holder releases it, and then grants it at once, that holder's grant was the obstacle. The rules exclude all else that
 looks the same:
 
-1. No other call on the key overlaps these, and every later grant was released before them. No acquire of unknown
-   outcome can have taken the key, since a release without an owner check would free that one too.
+1. No other call on the key overlaps these, and every later grant was released before them. If an acquire of unknown
+   outcome can have taken the key, the proof is *ambiguous*: a release without an owner check would free that one too.
 2. The key is not refused after the next release as well, as it is if releases take effect late.
 3. A node may not yet have applied a rival's release, or the end of the session. So the proof is *firm* only if the node
    refused repeatedly, and either has granted another key meanwhile or was free of faults.
@@ -48,6 +48,7 @@ class Proof(NamedTuple):
     #: The nodes that had the grant, and those that only ever granted the key beside it.
     refused_by: tuple[str, ...] = ()
     granted_by: tuple[str, ...] = ()
+    ambiguous: bool = False
 
 
 class LiveGrants:
@@ -136,8 +137,8 @@ class LiveGrants:
             return None
         free_since = max([grant.ended, *(releases[rival.position].ended for rival in rivals)])
         last_granted = max(call.began for call in (grant, *rivals))
-        if any(call.ended > last_granted and call.began < regrant.ended for call in unknown):
-            return None
+        ambiguous = any(call.ended > last_granted and call.began < regrant.ended for call in unknown)
+        during = [call for call in during if call.f != "acquire" or call.answer is not Answer.ERROR]
         refusals = [call for call in _last_refusals(during) if call.node == regrant.node and call.began >= free_since]
         if not refusals or any(call.ended > release.began for call in during):
             return None
@@ -147,7 +148,7 @@ class LiveGrants:
         firm = last.began - refusals[0].began >= RELEASED_NS and self._is_current(last, free_since)
         events = last.position, release.position, regrant.position
         holds = [(rival, releases[rival.position]) for rival in rivals]
-        return Proof(grant, last.began, firm, events, *_sides(during, holds))
+        return Proof(grant, last.began, firm and not ambiguous, events, *_sides(during, holds), ambiguous)
 
     def _is_current(self, refusal: Call, since: int) -> bool:
         """Return whether the refusing node must have applied what had happened by the time `since` (ns)."""

@@ -11,7 +11,7 @@ import checker
 from checker import Event, Options, Promises
 from checker.claims import sight
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM
-from checker.faults.exemptions import LAGGING_NODE, SLEEPING_WAITER
+from checker.faults.exemptions import BLIND_RELEASE, LAGGING_NODE, SLEEPING_WAITER
 from checker.faults.known_limits import CLOSED, FAILOVER
 from checker.verdict import Sight
 from tests.checker.claims.test_exemption_ends import USED, attempts, elected, jump
@@ -52,7 +52,7 @@ WITNESSES = {
     "a waiter outlasts the delay": (REFUSED + LATE + acquire(15.7, 2, took=9, wait_s=20), NO_QUORUM),
     "a delay after every release": (REFUSED + FREED + acquire(15.9, 2, "fail held"), NO_QUORUM),
     "the release found nothing": (REFUSED + release(15.6, 1, "fail not-held") + acquire(15.7, 2), NO_QUORUM),
-    "it may have freed an orphan": (acquire(14.5, 0, "info") + REFUSED + FREED, NO_QUORUM),
+    "it may have freed an orphan": (acquire(14.5, 0, "info") + REFUSED + FREED, BLIND_RELEASE),
     "an orphan before the rival": (acquire(12, 0, "info") + REFUSED + FREED, "invalid"),
     "another contender": (acquire(14.9, 0, "fail held", took=0.65) + REFUSED + FREED, NO_QUORUM),
     "granted through another node": (REFUSED + LATE + acquire(15.7, 3), NO_QUORUM),
