@@ -7,8 +7,9 @@ A fault exempts a grant only if it could have ended it under the lock's promises
 2. *Size.* It closed a connection with which a session ends, or lasted for a quarter of the lease or session timeout.
 3. *Order.* It was not over before the lock was granted. A fault during the wait does not exempt the grant.
 4. *Bound.* The loss followed within the lease or session timeout. A history shows a loss only when a client next asks
-   for the lock, so a later sign of it is accepted if the fault was sure to end the grant. A grant that was seen alive
-   after the bound has survived the fault. An outage of all servers for a whole timeout is sure, and gets a second one.
+   for the lock, so a later sign of it is accepted if the fault was sure to end the grant, or if it was long and the
+   holder's control lock is gone too. A grant that was seen alive after the bound has survived the fault.
+   An outage of all servers for a whole timeout is sure, and gets a second one.
 5. *Loss.* The holder's server did not honour the grant afterwards. A grant that it did honour had not ended.
 6. *Write.* The acquire did not write to the lock afterwards. If it did, and reported success, it held the lock then.
 7. *Witness.* Nothing shows that the grant or its session outlived a rival's grant (`checker.faults.session_evidence`).
@@ -414,10 +415,12 @@ class Exemptions:
             return [threat]
         if sign.proof.ambiguous:
             return [threat] if threat.sure else _not_before(threat, 0, sign.proof.alive_at, BLIND_RELEASE)
-        is_brief = self.silence_ns(threat, grant) < SAFE_SILENCE * self._margin_ns(grant) / RENEWED_WITH_LEFT
-        if sign.proof.firm or threat.doubt or (is_brief and threat.reason != CLOSED):
+        if sign.proof.firm or threat.doubt or (self._is_brief(threat, grant) and threat.reason != CLOSED):
             return [] if sign.source is Source.GRANT else _not_before(threat, sign.proof.alive_at, 0, LAGGING_NODE)
         return [threat] if threat.sure else _not_before(threat, 0, sign.proof.alive_at, LAGGING_NODE)
+
+    def _is_brief(self, threat: Threat, grant: Operation) -> bool:
+        return self.silence_ns(threat, grant) < SAFE_SILENCE * self._margin_ns(grant) / RENEWED_WITH_LEFT
 
     def _threats_to_client(self, grant: Operation) -> IntervalIndex[Threat]:
         client = (self.impacts.client(grant), grant.node, grant.lease_ns) if self._connected else None
@@ -644,6 +647,8 @@ class Exemptions:
         if not all(self._disturbed(sign, grant) for sign in alive):
             return None
         if lost <= bound or (threat.sure and not alive):
+            return threat
+        if self._connected and not self._is_brief(threat, grant) and self._sessions.has_ended(grant, survived):
             return threat
         return threat._replace(doubt=threat.doubt or LATE_LOSS)
 

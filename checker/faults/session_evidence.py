@@ -15,6 +15,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from functools import cached_property
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from checker.faults.fault_scope import Impacts, nanoseconds
@@ -22,7 +23,7 @@ from checker.faults.live_grants import LiveGrants, Proof
 from checker.operations import Operation, is_answered
 from checker.promises import Promises
 from checker.timeline import NANOSECONDS, Timeline
-from checker.witness_calls import Owner, owner_of
+from checker.witness_calls import Call, Owner, owner_of
 
 #: A silence below this share of the timeout ends no session that was renewed when it began. The rest allows for a
 #: follower, which passes renewals on to the leader with a delay.
@@ -77,6 +78,7 @@ class SessionEvidence:
         self._promises = promises
         self._operations = operations
         self._impacts = impacts
+        self._witnessed = timeline.witnessed_by_key
         self._live = LiveGrants(operations, timeline.witnessed_by_key, impacts)
         self._shared = shares_sessions(promises, timeline.connections)
 
@@ -88,6 +90,24 @@ class SessionEvidence:
     def session_outlived(self, grant: Operation, time: int) -> bool:
         """Return whether the grant's session was alive after `time` (ns), by signs that do not need the grant."""
         return any(sign.source is not Source.GRANT and sign.proof.alive_at > time for sign in self._signs(grant, time))
+
+    def has_ended(self, grant: Operation, by: int) -> bool:
+        """Return whether the last control lock before the grant was found gone, and not alive after `by` (ns)."""
+        older = [calls for calls in self._control_calls[self._owner(grant)] if calls[0].ended <= grant.invoke.time]
+        if not (self._shared and older):
+            return False
+        probes = list(takewhile(lambda call: call.owner is None, older[-1][1:]))
+        was_alive = any(call.is_refusal and call.began > by for call in probes)
+        return not was_alive and any(call.is_grant for call in probes)
+
+    @cached_property
+    def _control_calls(self) -> defaultdict[Owner | None, list[list[Call]]]:
+        """The calls on each control lock that a witness has tried, by its owner, the oldest lock first."""
+        controls: defaultdict[Owner | None, list[list[Call]]] = defaultdict(list)
+        for calls in self._witnessed.values():
+            if calls[0].owner is not None and calls[0].is_grant and any(call.owner is None for call in calls):
+                controls[calls[0].owner].append(calls)
+        return controls
 
     def _signs(self, grant: Operation, time: int) -> Iterator[Sign]:
         if self._promises.several:  # a refusal does not say which holder caused it

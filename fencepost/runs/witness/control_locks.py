@@ -20,7 +20,7 @@ from checker import Promises
 from checker.faults.exemptions import lifetime_ns
 from checker.faults.session_evidence import SAFE_SILENCE, shares_sessions
 from checker.history import NEMESIS
-from checker.witness_calls import TWO_LOCKS, Owner
+from checker.witness_calls import TWO_LOCKS, Answer, Owner
 from cluster.concurrency import all_of
 from cluster.libraries.clients import LibraryClient, LibraryClients
 from cluster.systems.base import NodeUnreachable, Outcome
@@ -74,7 +74,7 @@ class ControlLocks:
         self._granted_ns: dict[Owner, int] = {}
         self._failed_ns: dict[Owner, int] = {}
         self._doubted: set[Owner] = set()
-        #: The keys of the control locks that were not found alive.
+        #: The keys of the control locks that were found gone, and of those before them.
         self._spent: set[str] = set()
         self._lanes = {Owner(client): _Lane(client) for client in clients.threads}
         #: The threads that must start no call of the workload.
@@ -106,7 +106,7 @@ class ControlLocks:
 
     @property
     def owners(self) -> list[Owner]:
-        return list(self._controls)
+        return [owner for owner in list(self._controls) if self._held(owner)]
 
     def note_acquire(self, owner: Owner, acquire: Op) -> None:
         self._lanes.setdefault(owner, _Lane(acquire.thread, (acquire.value or {}).get("thread", 0)))
@@ -150,17 +150,23 @@ class ControlLocks:
         """Find out through a serving node whether the session of a grant, requested at `asked_ns`, is still alive."""
         async with self._examining[owner]:
             older = [control for control in self._held(owner) if control.granted_ns <= asked_ns]
-            if older and not await self._probes.steady_refuser(older[-1].key, [node]):
-                self._spent.add(older[-1].key)
+            if not older or older[-1].key in self._spent:
+                return
+            answer = await self._probes.ask(older[-1].key, node)
+            if answer is Answer.OK:
+                self._spent.update(control.key for control in older)
+            elif answer is Answer.REFUSED:
+                await self._probes.keeps_refusing(older[-1].key, node)
 
-    async def end(self, owner: Owner, *, examines: bool) -> None:
-        """Release a client's control locks. If it `examines` them, first find the oldest that is still alive."""
+    async def end(self, owner: Owner, needed_by_ns: int) -> None:
+        """Release the owner's control locks. First find the oldest live one that it had by `needed_by_ns`."""
         self._in_use = False
         node = self._clients.node(owner.client)
-        if examines and self._held(owner) and await self._probes.serving([node]):
-            for control in self._held(owner):
-                if await self._probes.steady_refuser(control.key, [node]):
-                    break
+        for control in self._held(owner):
+            if control.granted_ns > needed_by_ns:
+                break
+            if control.key not in self._spent and await self._probes.steady_refuser(control.key, [node]):
+                break
         await self._release_all(owner)
 
     async def _release_all(self, owner: Owner) -> None:

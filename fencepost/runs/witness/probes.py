@@ -26,7 +26,7 @@ CALL_S = 3.0
 START_S = 8.0
 RETRY_S = 0.1
 #: A node that lags must have had the time to catch up between its first refusal and its last.
-REFUSALS, REFUSAL_INTERVAL_S = 3, RELEASED_NS / 1e9
+REFUSAL_INTERVAL_S = 2 * RELEASED_NS / 1e9
 
 
 class RecordedCalls:
@@ -97,13 +97,13 @@ class Probes:
     async def steady_refuser(self, key: str, nodes: Sequence[str]) -> str | None:
         """Try the key through each node, and return the first that refuses it and keeps doing so, if any."""
         refusing = [node for node in nodes if await self.ask(key, node) is Answer.REFUSED]
-        if not refusing or not await self._is_current(node := refusing[0]):
-            return None
-        for attempt in range(REFUSALS):
-            await asyncio.sleep(REFUSAL_INTERVAL_S if attempt else 0)
-            if await self.ask(key, node) is not Answer.REFUSED:
-                return None
-        return node
+        return refusing[0] if refusing and await self.keeps_refusing(key, refusing[0]) else None
+
+    async def keeps_refusing(self, key: str, node: str) -> bool:
+        if not await self._is_current(node) or await self.ask(key, node) is not Answer.REFUSED:
+            return False
+        await asyncio.sleep(REFUSAL_INTERVAL_S)
+        return await self.ask(key, node) is Answer.REFUSED
 
     async def is_freed(self, key: str, node: str) -> bool:
         """Return whether the key is granted now, and again after that release, which rules out a lock delay."""

@@ -90,8 +90,8 @@ class Witness:
         #: The position of the servers' latest fault, and the nodes that have granted a lock since.
         self._fault_at = -1
         self._served: set[str] = set()
-        #: The clients that were challenged for a lock that they had held through a fault.
-        self._challenged: set[Owner | None] = set()
+        #: When (ns) each owner asked for its latest lock that was challenged after a fault.
+        self._challenged: dict[Owner | None, int] = {}
 
     async def begin(self) -> None:
         await self._controls.begin(with_threads=self._lanes > 1)
@@ -118,7 +118,10 @@ class Witness:
         await self._clients.run(self.releases())
         await self.settled()
         owners = [owner for owner in self._controls.owners if owner.client in served]
-        await all_of(self._controls.end(owner, examines=owner in self._challenged) for owner in owners)
+        nodes = {owner: self._clients.node(owner.client) for owner in owners if owner in self._challenged}
+        serving = await self._probes.serving(sorted(set(nodes.values()))) if nodes else []
+        needed = {owner: self._challenged[owner] for owner, node in nodes.items() if node in serving}
+        await all_of(self._controls.end(owner, needed.get(owner, -1)) for owner in owners)
 
     async def close(self) -> BaseException | None:
         """Stop all calls, and return the exception with which an examination has failed, if any."""
@@ -151,8 +154,9 @@ class Witness:
                 self._holds.pop(call.key, None)
             return
         others = [hold for hold in holds if hold.thread != thread]
-        if is_answered(call):
-            self._challenged.update(hold.owner for hold in others if hold.grant.end < self._fault_at)
+        for hold in others:
+            if is_answered(call) and hold.grant.end < self._fault_at:
+                self._challenged[hold.owner] = max(hold.grant.invoke.time, self._challenged.get(hold.owner, 0))
         if (grant := names(completion)) is None:
             return
         owner = owner_of(self._client(thread), call.value)

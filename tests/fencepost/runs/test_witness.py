@@ -96,7 +96,7 @@ def release(at_s, client, **more):
     return Step(round(at_s * S), client, "release", "k", (), f"g{client}", **more)
 
 
-async def perform(service, releases, killed_s, instance):
+async def perform(service, releases, killed_s, instance, rival_s):
     events, began_s = [], now_s()
 
     def clock():
@@ -128,15 +128,15 @@ async def perform(service, releases, killed_s, instance):
     clients.supervise(witness.admits, witness.see)
     await witness.begin()
     record("nemesis", "info", "phase", value={"name": "main", "clients": 2, "nodes": 3})
-    await asyncio.gather(faults(), clients.run(scripted([acquire(1, 0, instance), acquire(12, 1), *releases])))
+    await asyncio.gather(faults(), clients.run(scripted([acquire(1, 0, instance), acquire(rival_s, 1), *releases])))
     await witness.conclude([0, 1])
     assert await witness.close() is None
     return events
 
 
-def judged(service, releases=(), killed_s=0, instance=0):
+def judged(service, releases=(), killed_s=0, instance=0, rival_s=12):
     with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
-        events = runner.run(perform(service, releases, killed_s, instance))
+        events = runner.run(perform(service, releases, killed_s, instance, rival_s))
     return checker.check(events, ["mutual-exclusion"], Options(promises=PROMISES)).claims["mutual-exclusion"]
 
 
@@ -173,6 +173,14 @@ def test_an_ended_session_stays_exempt_whenever_a_lock_delay_ends(delay_s, check
 @pytest.mark.parametrize(("damage", "verdict"), [("deleted", "invalid"), ("expired", "valid")])
 def test_each_instance_of_an_adapter_has_its_own_session(damage, verdict):
     assert judged(Service(damage), instance=2).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("damage", "connections", "verdict"),
+    [("expired", 1, "valid"), ("deleted", 1, "invalid"), ("expired", 2, "unknown")],
+)
+def test_the_control_lock_decides_a_loss_that_shows_long_after_its_outage(damage, connections, verdict):
+    assert judged(Service(damage, connections=connections), rival_s=90).verdict == verdict
 
 
 def test_a_script_whose_rival_waits_for_the_late_release_goes_on():
