@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from checker import Finding
+from checker.claims import semaphore_permits
 from checker.timeline import NANOSECONDS
 from cluster.wire.log import Record
 from fencepost import vocabulary
@@ -35,6 +36,8 @@ def added(
         steps=bug_entry.timed([(fact.time, vocabulary.plain(fact.text)) for fact in found]),
         evidence=tuple(Evidence(fact.events, fact.requests) for fact in found),
     )
+    if finding.claim == semaphore_permits.CLAIM and cluster.promises is not None:
+        entry = entry.shown_with(("Limit", f"{cluster.promises.permits} holders"))
     if diagnosis is None and (entry.where or entry.cause or cluster.size < 2 or not cluster.story_faults):
         return entry
     moments = [fact.time for fact in found if fact.time / NANOSECONDS <= cluster.shown_s]

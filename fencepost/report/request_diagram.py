@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from checker.claims.catalog import EXCLUSION
 from checker.claims.outages import OUTAGE
+from checker.error_reasons import DIED, KILLED
 from checker.faults.traits import traits
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding
@@ -326,6 +327,9 @@ def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant],
     }
     for call in calls:
         lane, name = seen.client(call.invoke.process), "held?" if call.invoke.f == "lost" else call.invoke.f
+        if name == "release" and _outcome(call) in (KILLED, DIED):  # so a history records a holder's death
+            yield Row(call.invoke.time, lane, "has died without a release")
+            continue
         yield Row(call.invoke.time, lane, f"calls {name}")
         if call.completion is not None:
             text = f"{name}: {_outcome(call)}"

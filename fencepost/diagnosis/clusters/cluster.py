@@ -177,6 +177,14 @@ class Cluster:
         """Return the node that was last seen to lead before a position; None if the service names no leader."""
         return next((leader.node for leader in reversed(self.timeline.leaders) if leader.index < position), None)
 
+    def unchallenged_leader(self, fault: Fault) -> str | None:
+        """Return the leader at a fault's start, unless another active fault may have made it step down unseen."""
+        leader = self.leader_at(fault.start)
+        others = [one for one in self.between(fault.start, fault.start) if one.start_s < fault.start_s - LEADER_LAG_S]
+        if leader is None or any(one.kind == MEMBERSHIP for one in others) or self.lacks_majority(leader, others):
+            return None
+        return leader
+
     def elections(self, start: int, end: int) -> list[Leader]:
         """Return each change of the leader or its term between two positions, and those that were seen just after."""
         until_s = self.seconds(end) + LEADER_LAG_S

@@ -25,7 +25,7 @@ def diverged(incident: Incident) -> Diagnosis | None:
         return None
     nodes = wording.listed(data["nodes"])
     if "between" not in data:  # the logs were compared after the run
-        return Diagnosis(NAME, f"{nodes} applied different entries at position {data['index']}")
+        return Diagnosis(NAME, incident.finding.message.partition("\n")[0])
     faults = cluster.between(*data["between"])
     found = Diagnosis(
         NAME, f"{nodes} have different states at position {data['position']}", wording.when(faults, cluster)

@@ -31,5 +31,5 @@ def elections(cluster: Cluster, start: int, end: int, calls: Sequence[Operation]
     for leader in cluster.elections(start, end):
         own = (call for call in answered if cluster.server(call) == leader.node != cluster.leader_at(call.end))
         unseen_ns = [call.last_time for call in own if leader in cluster.elections(call.end, call.end)]
-        if unseen_ns or leader.index < end:
+        if unseen_ns or leader.index <= end:
             yield min(unseen_ns, default=round(leader.time_s * NANOSECONDS)), leader

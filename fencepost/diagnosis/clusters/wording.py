@@ -54,7 +54,7 @@ def listed(nodes: Iterable[str]) -> str:
 
 def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
     """Return a clause such as "n1 is killed". In the `past` tense, it also says which node was the leader."""
-    leader = cluster.leader_at(fault.start) if past else None
+    leader = cluster.unchallenged_leader(fault) if past else None
     if fault.cuts and traits(fault.kind).topology is not Topology.CUT:
         effect = _ON_LINKS.get(fault.kind, f"hit by the fault {fault.kind}")
         return f"links of {listed(map(cluster.named, fault.targets or cluster.nodes))} {_TO_BE[past, True]} {effect}"
@@ -113,6 +113,9 @@ def _cut(fault: Fault, cluster: Cluster, leader: str | None, *, past: bool) -> s
     text = describe_cuts(cuts, list(map(cluster.named, fault.targets))) if fault.kind == "partition" else None
     if text is None:
         alone = [cluster.named(node) for node in cluster.nodes if cluster.lacks_majority(node, [fault])]
+        sides = sorted({listed(map(cluster.named, cluster.side(node, [fault]))) for node in cluster.nodes})
+        if len(alone) in (0, len(cluster.nodes)) and len(sides) > 1:
+            return f"a partition separate{'d' if past else 's'} {' from '.join(sides)}"
         if not alone:
             return f"links between {listed({node for link in cuts for node in link})} fail{'ed' * past}"
         text = f"{listed(alone)} {'are' if alone[1:] else 'is'} cut off from a majority"
@@ -169,7 +172,9 @@ def election(leader: Leader, cluster: Cluster) -> str:
 def ending(fault: Fault, cluster: Cluster) -> str:
     if fault.cuts or not fault.targets:
         alone = [cluster.named(node) for node in cluster.nodes if cluster.lacks_majority(node, [fault])]
-        return f"the {fault.kind} of {listed(alone)} ends" if alone else f"the {fault.kind} ends"
+        return (
+            f"the {fault.kind} of {listed(alone)} ends" if 0 < len(alone) < cluster.size else f"the {fault.kind} ends"
+        )
     who, verb = listed(map(cluster.named, fault.targets)), _TO_BE[False, len(fault.targets) > 1]
     if fault.kind == CLIENT_KILL or (restarts(fault) and fault.kind != MEMBERSHIP):
         return f"{who} {verb} restarted"
@@ -177,4 +182,6 @@ def ending(fault: Fault, cluster: Cluster) -> str:
         return f"{_clocks(fault, cluster)} {_jumps(fault, jump_ns, past=False)}, to the right time"
     if shifts_clock(fault):
         return f"{_clocks(fault, cluster)} {verb} no longer skewed"
+    if fault.kind == MEMBERSHIP:
+        return f"the membership change of {who} ends"
     return f"the {fault.kind} {'on' if fault.kind == 'command' else 'of'} {who} ends"

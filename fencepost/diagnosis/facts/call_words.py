@@ -19,7 +19,7 @@ _ERRORS = {
     error_reasons.NOT_HELD: "not the holder",
     error_reasons.STALE_TOKEN: "rejected as stale",
     **dict.fromkeys((error_reasons.GAVE_UP, "gave-up"), "gave up"),
-    **dict.fromkeys((error_reasons.KILLED, error_reasons.DIED), "the client dies"),
+    **dict.fromkeys((error_reasons.KILLED, error_reasons.DIED), "died without a release"),
 }
 #: How a call was made, by the field of its value.
 _USAGE = {
@@ -35,7 +35,7 @@ def request(calls: Sequence[Operation], cluster: Cluster, *, with_key: bool = Fa
     clients = sorted({cluster.timeline.client(call.process) for call in calls})
     verb = _VERBS.get(first.f, first.f)
     if all(_is_death(call) for call in calls):
-        verb = "hold"
+        verb = "end"
     who = f"client{'s' * (len(clients) > 1)} {', '.join(map(str, clients))}"
     of_each = [[*_options(call), *(_caller(call) if with_thread else ())] for call in calls]
     options = [option for option in of_each[0] if all(option in own for own in of_each)]
@@ -44,7 +44,7 @@ def request(calls: Sequence[Operation], cluster: Cluster, *, with_key: bool = Fa
             options.append(f"through {wording.listed(nodes)}")
         else:  # the adapter was given this node, and its driver may have chosen another
             who += f" of {wording.listed(nodes)}"
-    what = f" {first.key}" if with_key else " its lock" * (verb in ("check", "hold"))
+    what = f" {first.key}" if with_key else " its lock" * (verb == "check")
     return f"{who} {verb}{'s' * (len(clients) == 1)}{what} {', '.join(options)}".rstrip()
 
 

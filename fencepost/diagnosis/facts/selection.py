@@ -40,7 +40,7 @@ def of_violation(
     is_outage = outage.is_outage(finding, decisive)
     is_of_one_lock = len({call.key for call in decisive}) == 1 and finding.key is not None
     on_lock = calls.on_locks(decisive, cluster, end) if is_of_one_lock or not is_outage else []
-    start = min((call.index for call in decisive), default=finding.data.get("between", [end])[0])
+    start = min((call.index for call in decisive), default=finding.data.get("between", [end - 1])[0])
 
     found = nodes.faults_and_leaders(cluster, start, end, decisive, on_lock)
     found += calls.facts(on_lock, decisive, cluster, Requests(wire, cluster), end, [fact.time for fact in found])

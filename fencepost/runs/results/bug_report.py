@@ -59,6 +59,7 @@ def write(
     if not entries:
         for finding in first_violations.select(violations):
             own = told if finding is violations[0] else explained(finding)
+            own = replace(own, cited=[*own.cited, *_cited_by_nodes(finding, violations)])
             entry = entry_of(folder, finding, own, events, root, experiment)
             if not entries:
                 entries.append(_with_failed_step(entry, finding, violations))
@@ -71,6 +72,13 @@ def write(
     moments = [event.time for event in events if event.index in shown]
     lines = _lines(folder, entries[0], explanation.with_logs(told, folder, moments), results)
     write_text(folder.issue, "\n".join(lines) + "\n")
+
+
+def _cited_by_nodes(finding: Finding, violations: Sequence[Finding]) -> list[int]:
+    """Return the last call before a violation, on its lock, whose answer the nodes' own log contradicts."""
+    of_nodes = (one for one in violations if (one.claim, one.key) == (replica_digests.CLAIM, finding.key))
+    shown = max((call.end or call.index for call in finding.operations), default=0)
+    return sorted(call.index for one in of_nodes for call in one.operations if (call.end or call.index) <= shown)[-1:]
 
 
 def _with_failed_step(entry: BugEntry, finding: Finding, violations: Sequence[Finding]) -> BugEntry:
@@ -180,7 +188,11 @@ def _lines(
     folder: RunFolder, entry: BugEntry, told: explanation.Explanation, results: Mapping[str, Any]
 ) -> Iterator[str]:
     subject, recorded = folder.subject(), folder.recorded()
-    yield f"# {escaped(f'{subject.release}: {entry.title}' if subject else entry.title)}\n"
+    title = f"{subject.release}: {entry.title}" if subject else entry.title
+    library = folder.section("library")
+    if subject and subject.kind == "package" and library.get("shipped") is False:
+        title = f"{library.get('name')} with {title}"  # the package may only be the driver of the user's own lock
+    yield f"# {escaped(title)}\n"
     yield f"Failed check: {vocabulary.check(entry.claim)} (`{entry.claim}`).\n"
     yield entry.markdown()
     if told.steps and not entry.steps:
@@ -201,11 +213,11 @@ def _lines(
 
 
 def _failed_checks(results: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a section with each check's first violation. It is whole if it says more than `Seen` can."""
+    """Yield a section with a violation of each check. It is whole if it says more than `Seen` can."""
     first: dict[str, Finding] = {}
     for finding in first_violations.in_order(finding for _, finding in explanation.in_reading_order(results)):
         first.setdefault(finding.claim, finding)
-    yield "## The first violation of each check\n"
+    yield "## A violation of each failed check\n"
     for claim, finding in first.items():
         lines = f"{claim}: {finding.message}".splitlines()
         is_whole = claim in _WITH_REASONING or not finding.operations

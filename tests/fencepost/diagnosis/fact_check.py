@@ -11,9 +11,9 @@ from collections import Counter
 #: Times are shown in ms. A fault, a reply under way and an election may be moved into their causal order.
 ROUNDING_S, MONITOR_LAG_S = 0.00051, 1.5
 CALL = re.compile(
-    r"clients? (\d+(?:, \d+)*)(?: of (.+?))? (acquire|release|renew|check|hold|inspect|write|read)s?\b(.*?): (.*)"
+    r"clients? (\d+(?:, \d+)*)(?: of (.+?))? (acquire|release|renew|check|end|inspect|write|read)s?\b(.*?): (.*)"
 )
-FUNCTIONS = {"check": "lost", "`held` check": "lost", "hold": "release", "renewal": "renew"}
+FUNCTIONS = {"check": "lost", "`held` check": "lost", "end": "release", "renewal": "renew"}
 #: The type and the errors of a completion, by the start of a result.
 RESULTS = {
     "granted|released|renewed|accepted|lost|returned|answered|free|held with": ("ok", None),
@@ -22,7 +22,7 @@ RESULTS = {
     "not the holder": ("fail", "not-held"),
     "rejected": ("fail", "stale-token"),
     "gave up": ("info|fail", "gave.up"),
-    "the client dies": ("info|fail", "killed|died"),
+    "died without": ("info|fail", "killed|died"),
     "failed": ("fail", None),
     "outcome unknown": ("info", None),
 }
@@ -274,6 +274,9 @@ def _when(text, run):
     """Check that each kind of fault that `When` names had begun by the violation."""
     if "before this fault" in text:
         return
+    if text.endswith("no fault was active") and run.cited:
+        spans = ((run.stage(one, "injected")["index"], run.stage(one, "heal")["index"]) for one in run.faults)
+        assert not any(start < run.shown < end for start, end in spans), text
     earlier = {fault["f"].removeprefix("client-") for fault in run.faults if fault["index"] <= run.shown}
     for kind in earlier:
         text = re.sub(FAULTS.get(kind, kind), "", text)
@@ -342,6 +345,7 @@ def _stayed_at(run, node, position):
 PROSE = {
     r"no node granted any lock|no lock was granted": _granted_nothing,
     r"forgot it": _forgot,
+    r"led term \d+.*\nno fault was active": lambda run: not run.faults,  # such a violation has no time
     r"(?:gets \S+ from|through) ([\w-]+)": _may_have_served,
     r"([\w-]+) (?:confirmed|granted|answered)": _may_have_served,
     r"([\w-]+) confirmed (?:a|the) (\w+) while it was": _confirmed_while_cut,

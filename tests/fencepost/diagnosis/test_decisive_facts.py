@@ -6,6 +6,7 @@ import checker
 from checker import History, Options, Promises
 from fencepost.diagnosis import culprit, facts, mistakes, source_lines
 from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.findings import same_bug
 from fencepost.locktest.results import bug_entries
@@ -100,6 +101,13 @@ def test_a_violation_without_a_time_is_placed_by_its_term_and_blames_no_fault():
     cluster = Cluster.at(finding, run, PINNED)
     assert "pause" not in str(facts.of_violation(finding, cluster))
     assert "kill" not in run_entries.when(finding, cluster)
+
+
+def test_a_membership_change_leaves_the_sides_known_and_the_leader_unknown():
+    faults = fault("partition", "n3", 2), fault("membership", "n2", 3), fault("kill", "n1", 6)
+    cluster = Cluster(history(leader(0, "n1"), *faults), PINNED)
+    when = wording.when(cluster.faults, cluster)
+    assert ("n1 and n2 from n3" in when, "leader" in when) == (True, False)
 
 
 def test_the_steps_of_a_roaming_client_name_no_node():
