@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -32,9 +34,15 @@ def run(
 ) -> Outcome:
     """Run the scenario, or all its cases if it has a `test` field, and return the outcome. Raises UserError."""
     if scenario.test is None:
-        return runner.run(scenario, store, console, find_line=find_line, **run_options)
+        on_violation = None if file_bugs is None else partial(_file_early, file_bugs)
+        return runner.run(scenario, store, console, find_line=find_line, on_violation=on_violation, **run_options)
     _, outcome = locktest.run(scenario, store, console, file_bugs=file_bugs, with_bugs=with_bugs)
     return outcome
+
+
+def _file_early(file_bugs: FileBugs, outcome: Outcome) -> None:
+    with contextlib.suppress(OSError):  # the suite files the run again, and reports a full disk then
+        file_bugs(outcome)
 
 
 def replay(

@@ -60,7 +60,7 @@ from fencepost.runs.results import (
     step_table,
     tables,
 )
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.violation_watch import ViolationWatch
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped, story, suite_file
@@ -125,6 +125,7 @@ def run(
     stop_at: tuple[str, ...] = (),
     until: float = math.inf,
     enough: Callable[[Event], str | None] | None = None,
+    on_violation: Callable[[Outcome], object] | None = None,
 ) -> Outcome:
     """Run a scenario, show its progress and store everything in a new run directory. Raises UserError.
 
@@ -133,7 +134,8 @@ def run(
     `verbose`, that has the table of all checks, and every warning. With `find_line`, a script that shows a
     violation may run a second time; see `source_line_rerun`. A violation of one of the checks `stop_at` ends a run on
     real nodes, and so does the time `until` on `time.monotonic`; the rest of a simulation costs little. `enough` sees
-    each event, and ends the run by returning a reason.
+    each event, and ends the run by returning a reason. `on_violation` gets an outcome with an unexpected violation
+    before that is printed or run again.
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
@@ -148,6 +150,8 @@ def run(
         server_data.discard(first.folder.path)
         with _best_effort("the first attempt's directory could not be moved into the retry's"):
             shutil.move(first.folder.path, outcome.folder.path / "in-namespaces")
+    if on_violation is not None and outcome.status is Status.VIOLATION:
+        on_violation(outcome)
     if find_line and source_line_rerun.is_useful(outcome):
         outcome = _with_source_lines(outcome, console, how)
     if summary:

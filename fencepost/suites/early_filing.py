@@ -37,7 +37,7 @@ class EarlyFiling:
         return storage.update(self.findings, entries, now, self.suite, provisional=True, replays=self.replays)
 
     def __call__(self, checkpoint: Outcome) -> Filed:
-        """File the bugs of a running test, and return their findings. Raises OSError."""
+        """File the bugs of a running test or a checked run, and return their findings. Raises OSError."""
         entry = entry_of(checkpoint.folder.scenario, checkpoint, 0.0)
         with tempfile.TemporaryDirectory(dir=checkpoint.folder.path, prefix=".filing-") as scratch:
             update = self.file(lock_test_failures.split(entry, Path(scratch)))

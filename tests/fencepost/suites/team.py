@@ -106,7 +106,7 @@ class Team:
             return self.done.returncode
         return None
 
-    def _run(self, scenario, store, console, **options):
+    def _run(self, scenario, store, console, on_violation=None, **options):
         if len(self.outcomes) >= self._runs_max:
             raise Killed
         bugs = tuple(bug for bug, rate in sorted(self.rates.items()) if self._draws.random() < rate)
@@ -117,4 +117,6 @@ class Team:
         code = {"kind": "file", "name": "lock.py", "sha256": str(self.commit)}
         folder.versions.write_text(json.dumps(document(folder.versions) | {"components": [code]}))
         self.outcomes.append(replace(made, scenario=scenario, folder=folder))
+        if on_violation and self.outcomes[-1].status == "violation":
+            on_violation(self.outcomes[-1])
         return self.outcomes[-1]

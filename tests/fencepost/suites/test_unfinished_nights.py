@@ -21,6 +21,7 @@ from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.periods.searcher import Searcher
 from fencepost.locktest.results import terminal
 from fencepost.replays.reduction import failed_drafts
+from fencepost.runs.results import source_line_rerun
 from fencepost.store import disk_space, layout
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.findings_update import conclude
@@ -30,6 +31,7 @@ from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
+from tests.fencepost.suites.team import Killed
 from tests.fencepost.typed import TINY, fencepost
 
 FULL = OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -48,6 +50,15 @@ def test_the_bug_of_a_killed_suite_is_new_once_in_its_next_run(journal, recurs, 
     assert concluded(tmp_path, "another-suite/1", clean) == (0, [])
     assert concluded(tmp_path, journal, broken if recurs else clean) == (1, [True])
     assert concluded(tmp_path, "night/3", broken) == (0, [])
+
+
+def test_a_suite_that_is_killed_while_it_looks_for_the_source_line_keeps_the_bug(tmp_path):
+    story = "place: sim\nnodes: 1\nworkload: {steps: [{client: 0, do: acquire, expect: %s}]}"
+    (tmp_path / "story.yaml").write_text(story % "refused")
+    with mock.patch.object(source_line_rerun, "is_useful", side_effect=Killed), pytest.raises(Killed):
+        fencepost("suite", "story.yaml", cwd=tmp_path)
+    (tmp_path / "story.yaml").write_text(story % "granted")
+    assert fencepost("suite", "story.yaml", "--fail-on", "new", cwd=tmp_path).returncode == 1
 
 
 def test_a_killed_suite_does_not_delay_the_fix_of_a_known_bug(failure, tmp_path):  # noqa: F811
