@@ -50,6 +50,22 @@ def dependencies(scenario: Scenario) -> dict[str, tuple[str, ...]]:
     return before
 
 
+def deadlock(scenario: Scenario) -> list[str]:
+    """Return the names of steps and faults that wait for one another, given each client's order; empty if none do."""
+    try:
+        _graph(scenario).prepare()
+    except CycleError as cycle:
+        return [name for name in _named(scenario) if name + STARTED in cycle.args[1]]
+    return []
+
+
+def _graph(scenario: Scenario) -> TopologicalSorter[str]:
+    graph = TopologicalSorter(dependencies(scenario))
+    for earlier, later in _successions(scenario):
+        graph.add(later + STARTED, earlier)
+    return graph
+
+
 def _named(scenario: Scenario) -> dict[str, Step | FaultSpec]:
     steps = {story.step_name(step, position): step for position, step in enumerate(scenario.workload.steps or ())}
     return {**steps, **{story.fault_name(fault, position): fault for position, fault in enumerate(scenario.nemesis)}}
@@ -80,9 +96,7 @@ def _ordered(scenario: Scenario) -> list[str]:
     delays |= {name + HEALED: part.for_ns for name, part in named.items() if isinstance(part, FaultSpec)}
     ends = _early_ends(named)
     delays |= {name: part.retry_ns for name, part in named.items() if isinstance(part, Step) and name in ends}
-    graph = TopologicalSorter(before)
-    for earlier, later in _successions(scenario):
-        graph.add(later + STARTED, earlier)
+    graph = _graph(scenario)
     with contextlib.suppress(CycleError):  # the steps that can never start come last
         graph.prepare()
     positions = {signal: position for position, signal in enumerate(before)}

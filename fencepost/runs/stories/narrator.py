@@ -1,6 +1,6 @@
 """Records what each step of a round did, and decides whether the round happened as it is written.
 
-1. It did not if a step lacks what it `needs`, or if one of its faults took no effect.
+1. It did not if a step lacks what it `needs`, if its steps wait for one another, or if a fault took no effect.
 2. An `expect` is judged only while the round is on course, because it speaks about the story's situation.
 3. An error is no wrong answer. It fails an `expect` only if that demands service: a success, or a time limit.
 4. A retry that ran out, a skipped step and a fault that `for` ended before its event may be intended: they are caveats.
@@ -17,7 +17,7 @@ from checker import story as recorded
 from checker.history import NEMESIS, Event
 from checker.run_warnings import ALREADY_LEADS
 from cluster.quantities import format_duration
-from fencepost.scenario import Scenario, story
+from fencepost.scenario import Scenario, story, story_order
 from nemesis.schedule import PlannedFault
 from workloads import step_results
 from workloads.spec import Step
@@ -40,6 +40,7 @@ class Narrator:
         number: int = 1,
         served_by: Callable[[Step], str | None] = lambda _: None,
     ) -> None:
+        self._scenario = scenario
         self._steps = scenario.workload.steps or ()
         self._record = record
         self._number = number
@@ -73,7 +74,8 @@ class Narrator:
         for name in self._uninjected.values() if not self._faults_optional else ():
             self.miss(f"the run ended before {_the_fault(name)} took effect")
         if not self.over.is_set() and (step := self.unfinished()):
-            self.caveat(f"the run ended before {step} had finished")
+            report = self.miss if story_order.deadlock(self._scenario) else self.caveat
+            report(f"the run ended before {step} had finished")
         why = {} if self.why is None else {"why": self.why}
         self._note(recorded.ROUND, round=self._number, happened=self.why is None, **why)
 

@@ -12,7 +12,7 @@ from nemesis.spec import FaultSpec, Problem
 from nemesis.step_signals import HEALED, STARTED
 from workloads import step_results
 from workloads.spec import LEAD, Step
-from workloads.step_results import GRANTED
+from workloads.step_results import ERROR, GRANTED
 
 _DOWN = (kinds.KILL, kinds.STOP, kinds.PAUSE)
 _OF_DISKS = (kinds.DISK_STALL, kinds.DISK_SLOW, kinds.DISK_LOSE_UNSYNCED, *kinds.FAILING_DISKS)
@@ -34,6 +34,20 @@ def without_grant(scenario: Scenario) -> Iterator[tuple[str, Step, Step]]:
             acquires[step.grant] = step
         elif step.grant in acquires and not _allows(acquires[step.grant], GRANTED):
             yield f"workload.steps[{position}]", step, acquires[step.grant]
+
+
+def unanswered(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
+    """Yield the path of each step that requires an answer from a node which is down, with the node and the fault."""
+    before = story_order.dependencies(scenario)
+    for position, step in enumerate(scenario.workload.steps or ()):
+        if step.node is None or story.is_kind(scenario, step.node) or _allows(step, ERROR):
+            continue
+        name = story.step_name(step, position)
+        for fault in scenario.nemesis:
+            if fault.id is None or fault.fault not in _DOWN or step.node not in targets_of(fault):
+                continue
+            if fault.id in _earlier(name + STARTED, before) and name in _earlier(fault.id + HEALED, before):
+                yield f"workload.steps[{position}]", step.node, fault.id
 
 
 def _allows(step: Step, result: str) -> bool:

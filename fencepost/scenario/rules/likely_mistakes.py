@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from cluster import log_patterns
-from fencepost.scenario import adapters, story
+from fencepost.scenario import adapters, story, story_order
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.rules import dead_ends
 
@@ -19,6 +19,10 @@ def warnings(scenario: Scenario) -> Iterator[str]:
             yield f"{field}: {warning}"
     for path, _, _ in dead_ends.without_grant(scenario):
         yield f"{path}: this step never runs, because the acquire of its lock must not be granted"
+    if waiting := ", ".join(story_order.deadlock(scenario)):
+        yield f"workload.steps: {waiting} wait for one another, because a client's steps run in order; reorder them"
+    for path, node, fault in dead_ends.unanswered(scenario):
+        yield f"{path}: `{fault}` keeps {node} down until this step ends, so it gets no answer unless it fails over"
     for position, step in enumerate(scenario.workload.steps or ()):
         path = f"workload.steps[{position}]"
         if step.borrows_key:

@@ -7,6 +7,7 @@ import pytest
 from fencepost.scenario import ScenarioError, dump, load, story_order
 from fencepost.scenario.brief import dump_brief, fitted
 from fencepost.scenario.rules import likely_mistakes
+from tests.fencepost.typed import fencepost
 
 STORY = """\
 library: etcd-lock
@@ -155,3 +156,27 @@ def test_a_repeated_step_ends_at_its_event(read):
     steps = f"{TAKE}, retry: 10s, until: enough", "id: enough, at: 5s, do: wait", "id: late, at: 7s, do: wait"
     scenario = read(script(steps, ["id: lag, fault: partition, target: a, after: take, for: 1s"]))
     assert [line.split()[0] for line in story_order.lines(scenario)] == ["take", "enough", "lag", "late"]
+
+
+@pytest.mark.parametrize(
+    ("step", "fault", "warnings"),
+    [
+        ("after: f, node: a, needs: granted", DOWN, 1),
+        ("after: f, node: a, expect: answered", DOWN.replace("kill", "pause"), 1),
+        ("after: f, node: a, expect: [refused, error]", DOWN, 0),
+        ("after: f, node: leader, needs: granted", DOWN, 0),
+        ("after: f, node: a, needs: granted", f"{DOWN}, for: 1s", 0),
+        ("after: f, node: a, needs: granted", f"{DOWN}.started", 0),
+        ("node: a, needs: granted", DOWN, 0),
+    ],
+)
+def test_a_step_that_requires_an_answer_from_a_dead_node_gets_a_warning(read, step, fault, warnings):
+    assert len(list(likely_mistakes.warnings(read(script([f"{TAKE}, {step}"], [fault]))))) == warnings
+
+
+@pytest.mark.parametrize(("client", "warnings", "code"), [(0, 1, 3), (1, 0, 0)])
+def test_a_plain_script_whose_steps_wait_for_one_another_does_not_pass(read, tmp_path, client, warnings, code):
+    steps = [f"{TAKE}, after: other", f"id: other, client: {client}, do: acquire"]
+    scenario = read(script(steps).replace("roles: {a: one}", ""))
+    assert len(list(likely_mistakes.warnings(scenario))) == warnings
+    assert fencepost("run", "s.yaml", cwd=tmp_path).returncode == code
