@@ -211,7 +211,8 @@ class FaultTable:
             self._add_search(test, test.search)
 
     def _add_search(self, test: LockTestResult, search: SearchFigures) -> None:
-        """Count a search's faults. It deleted each period whose results were those of one that it kept."""
+        """Count a search's faults. Those of the periods that it deleted give no pass: nothing shows what they met."""
+        tested = tuple(Tested) if self._rules < RULES else ()
         self._sight = sight.total([self._sight, search.sight])
         for kind, times in search.faults.items():
             row = self.rows[row_of(kind)]
@@ -221,7 +222,7 @@ class FaultTable:
                 row.outage_s = max(row.outage_s, figures.longest_outage_s)
             for period in () if row.cells else test.cases:
                 for claim, state in period.guarantees.items():
-                    row.mark(claim, State.UNKNOWN if state is State.BROKEN else state, shared=True)
+                    row.mark(claim, State.UNKNOWN if state is State.BROKEN else state, shared=True, tested=tested)
 
     def _add_run(self, run: RunFolder, states: Mapping[str, State] | None = None, *, counts: bool = True) -> None:
         """Add a run with a history. `states` are a test's judgement of it."""

@@ -1,7 +1,8 @@
 """Decides which periods of a search enter its result, and deletes the others, so that memory and store stay bounded.
 
 A period is kept if it shows anything that no kept one does: a bug, the same bug with fewer kinds of fault, its
-confirmation, or another doubt, limit, gap or check. The rules of `judging` then judge the kept ones like any cases.
+confirmation, or another doubt, limit, gap, check or kind of fault. The rules of `judging` then judge the kept ones like
+any cases.
 """
 
 from __future__ import annotations
@@ -188,6 +189,9 @@ def _traits(attempt: Attempt) -> set[Hashable]:
     traits: set[Hashable] = {(attempt.case.row, *guarantee) for guarantee in attempt.guarantees.items()}
     for doubt in attempt.doubts:
         traits.add(("doubt", doubt.claim, doubt.data.get("kind"), doubts.is_of_its_own_cluster(attempt, doubt)))
+    if not attempt.doubts:  # an audit needs a history for what it says about each kind of fault
+        kinds = {fault.kind for fault in attempt.evidence.timeline.faults if fault.took_effect}
+        traits |= {("fault", kind, *guarantee) for kind in kinds for guarantee in attempt.guarantees.items()}
     traits |= {("limit", *limit) for limit in attempt.limits}
     return traits | {("error", bool(attempt.error)), ("gap", bool(attempt.gap)), ("starved", attempt.starved)}
 

@@ -74,20 +74,32 @@ def test_a_story_speaks_for_the_other_symptoms_of_its_bug_only(tmp_path, same_bu
     assert rows["client kills"].cells == cells
 
 
-@pytest.mark.parametrize(("kept", "shown"), [(State.HELD, "passed"), (State.BROKEN, "undecided*")])
+@pytest.mark.parametrize(("kept", "shown"), [(State.HELD, "not exercised"), (State.BROKEN, "undecided*")])
 def test_a_search_counts_the_faults_of_the_periods_that_it_deleted(tmp_path, kept, shown):
     search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40, "crash-loop": 1}, {})
     period = CaseResult("period", "faults", "", kept, guarantees={"mutual-exclusion": kept})
     test = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search)
     table = table_of(test, tmp_path)
     assert [word.text for word in Overview(table).rows[0]] == ["node kills", "41", shown]
-    assert list(table.missing()) == ["partitions", "node pauses"]
+    assert ("node kills" in table.missing()) == (kept is State.HELD)
+    assert list(FaultTable([RunFolder(tmp_path)], rules=1).missing()) == ["partitions", "node pauses"]
 
 
 OWN = "{id: own, client: 0, do: acquire, lease: 9s}"
 RIVAL = "{after: hit.healed, client: 1, do: acquire, retry: 1s}"
 FREE = "{after: hit.healed, at: 2s, client: 0, do: release}"
 ALL = {"one holder", "tokens grow", "true answers", "serves again"}
+
+
+def simulated(path, steps, fault):
+    path.mkdir(exist_ok=True)
+    run = RunFolder(path)
+    nemesis = f"[{{id: hit, fault: {fault}, after: own, at: 1s, for: 1s}}]"
+    run.scenario.write_text(f"place: sim\nnodes: 3\nworkload: {{steps: [{', '.join(steps)}]}}\nnemesis: {nemesis}")
+    done = simulate(load(run.scenario))
+    run.history.write_bytes(msgspec.json.Encoder().encode_lines(done.events))
+    run.results.write_text(json.dumps(done.results.to_dict()))
+    return run
 
 
 @pytest.mark.parametrize(
@@ -104,12 +116,7 @@ ALL = {"one holder", "tokens grow", "true answers", "serves again"}
     ids=["contested", "holder", "no rival", "idle client", "released", "expired", "did not happen"],
 )
 def test_a_cell_passes_only_if_its_fault_met_what_could_violate_it(tmp_path, steps, fault, passed):
-    run = RunFolder(tmp_path)
-    nemesis = f"[{{id: hit, fault: {fault}, after: own, at: 1s, for: 1s}}]"
-    run.scenario.write_text(f"place: sim\nnodes: 3\nworkload: {{steps: [{', '.join(steps)}]}}\nnemesis: {nemesis}")
-    done = simulate(load(run.scenario))
-    run.history.write_bytes(msgspec.json.Encoder().encode_lines(done.events))
-    run.results.write_text(json.dumps(done.results.to_dict()))
+    run = simulated(tmp_path, steps, fault)
     table = FaultTable([run])
     [row] = table.to_dict().values()
     assert {column for column in ALL if row["guarantees"][column] != "not exercised"} == passed
@@ -122,7 +129,8 @@ def test_a_cell_passes_only_if_its_fault_met_what_could_violate_it(tmp_path, ste
 def test_a_fault_that_would_have_exempted_every_second_holder_is_not_exercised(tmp_path, exempt, state):
     counts = dict.fromkeys(("kill", "failover"), Sight(5, exempt, 40))
     search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40}, {}, sight=counts)
-    period = CaseResult("period", "faults", "", State.HELD, guarantees={"mutual-exclusion": State.HELD})
+    simulated(tmp_path / "kept", [OWN, RIVAL, FREE], "kill, target: n3")
+    period = CaseResult("period", "faults", "", State.HELD, folder="kept", guarantees={"mutual-exclusion": State.HELD})
     table = table_of(LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search), tmp_path)
     assert table.rows["node kills"].cells["one holder"].state is state
     assert any("40 s" in gap for gap in table.missing()) is (state is State.NOT_EXERCISED)

@@ -31,7 +31,14 @@ def test_a_long_search_that_passes_keeps_its_clusters_and_hardly_any_periods():
     assert (result.exit_code, result.search.periods) == (0, len(names))
     assert result.search.clusters <= 8  # one for each lap
     assert set(result.search.faults) == set(KINDS)
-    assert len(result.runs) == len(list(Path(result.folder).glob("c*/*"))) <= 3
+    assert len(result.runs) == len(list(Path(result.folder).glob("c*/*"))) <= 2 + len(KINDS)
+
+
+def test_a_period_is_kept_for_each_kind_of_fault():
+    had = {}
+    result, names = search(lambda number, kinds: had.update({number: kinds}))
+    kept = {kind for run in result.runs for kind in had[names.index(run.name)]}
+    assert kept == set(result.search.faults)
 
 
 def test_clusters_end_until_the_machine_carries_the_others():
