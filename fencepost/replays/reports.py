@@ -42,14 +42,14 @@ def wanted(scenario: Scenario, entry: BugEntry | None = None) -> Reproduces | No
 def evidence(scenario: Scenario, bug: Reproduces, *, trusting: bool = False) -> Evidence:
     """Return how often a report's file has shown its bug, and the clean runs that suites have had since.
 
-    The run that found the bug counts if it was a run of this file. With `trusting`, it also counts for a file that
-    only imitates it, until that file has been tried.
+    The run that found the bug counts if it was a run of this file. With `trusting`, it also counts for a file with
+    its load and faults, until that file has been tried. It never counts for a search, which draws other faults.
     """
     finding = _finding_beside(scenario)
     record = () if finding is None else finding.record
     story = replay_record.story_id(scenario)
     replayed = replay_record.evidence(record, story, Evidence(bug.seen, bug.runs))
-    if bug.runs or _needs_used_cluster(scenario, finding):
+    if bug.runs or is_search(scenario) or _needs_used_cluster(scenario, finding):
         return replayed
     if _is_imitation(scenario) and (replayed.chances or not trusting):
         return replayed
@@ -69,8 +69,8 @@ def showed_on_code_of(scenario: Scenario, run: RunFolder) -> bool:
 
 
 def _is_imitation(scenario: Scenario) -> bool:
-    """Return whether a file has only the faults that happened to meet random calls, or is another search."""
-    return is_search(scenario) or (varies(scenario) and bool(scenario.nemesis) and not scenario.workload.steps)
+    """Return whether a file has only the faults that happened to meet random calls."""
+    return varies(scenario) and bool(scenario.nemesis) and not scenario.workload.steps
 
 
 def _needs_used_cluster(scenario: Scenario, finding: Finding | None) -> bool:

@@ -72,6 +72,13 @@ def test_a_replay_that_hardly_ever_fails_cannot_pass(repro, seen, options):
     assert [repro([run], *options, seen=seen)[0].returncode for run in (PASSED, LOST)] == [3, 1]
 
 
+@pytest.mark.parametrize(("record", "code"), [("", 3), ("reproduces: {seen: 1 of 1}", 0)])
+def test_a_search_that_misses_its_bug_passes_only_if_it_has_failed_before(repro, tmp_path, record, code):
+    repro([PASSED])
+    (tmp_path / "repro.yaml").write_text("library: etcd3gw\ntest: {search: {kinds: [kill]}, for: 2m}\n" + record)
+    assert fencepost("repro", "repro.yaml", cwd=tmp_path).returncode == code
+
+
 @pytest.mark.parametrize(("confirmed", "code"), [(False, 3), (True, 0)])
 def test_a_case_that_failed_only_on_a_used_cluster_cannot_pass(repro, tmp_path, confirmed, code):
     repro([PASSED])
