@@ -11,7 +11,7 @@ from checker import story
 from checker.bounds import HUNG_NS
 from checker.error_reasons import Reason
 from checker.events import NEMESIS, Event
-from checker.operations import OPEN, Operation, wait_end
+from checker.operations import LOST, OPEN, Operation, wait_end
 from checker.timeline import NANOSECONDS, Timeline
 
 #: End of the reason for skipping a transfer whose goal is met. Scripts use such transfers to choose the leader.
@@ -96,7 +96,8 @@ def frequent_errors(unsuccessful: Iterable[Operation]) -> list[tuple[str, int]]:
     counts: Counter[str] = Counter()
     alike = Counter((one.f, one.error or "no answer", one.reason) for one in unsuccessful)
     for (f, error, reason), count in alike.items():
-        text = f"{f} {error}" if reason is Reason.RAISED else f"{f} ended with {error!r}"
+        call = "held" if f == LOST else f  # the name of the adapter's method
+        text = f"{call} {error}" if reason is Reason.RAISED else f"{call} ended with {error!r}"
         kind = message_kind(text)
         if kind not in examples:
             examples[kind] = textwrap.shorten(text, ERROR_LENGTH_MAX, placeholder=" ...")

@@ -104,3 +104,11 @@ def test_the_verdict_comes_last_and_fits_one_line(fields):
     )
     last = shown(ended(violated, **fields)).splitlines()[-1]
     assert (last.split()[:2], len(last) <= 100) == (["verdict", "INVALID:"], True)
+
+
+def test_an_exception_is_listed_under_the_adapters_method():
+    call = {"process": 0, "f": "lost", "key": "k", "time": 0}
+    asked = Event(index=0, type="invoke", value={"token": 1}, **call)
+    raised = Event(index=1, type="info", error="raised TimeoutError", **call)
+    (warning,) = run_warnings.exceptions(History.of([asked, raised]).operations)
+    assert warning.split()[0] == "held"
