@@ -103,5 +103,16 @@ def with_warm_up(outline: Outline, actions: Sequence[str], lease_ms: int) -> Out
     return replace(outline, calls=(*calls, *outline.calls))
 
 
+def with_use_after_faults(outline: Outline, action: str, lease_ms: int) -> Outline:
+    """Return the outline with one such call after its faults.
+
+    The final phase accepts one answer for each client, and a service may break only after it has given its first.
+    """
+    time_s = 1 + max((fault.end_s for fault in outline.faults if math.isfinite(fault.end_s)), default=0)
+    take = Call(time_s, time_s, -2, None, "acquire", "after faults", (("lease_ms", lease_ms),), -1, is_cited=False)
+    use = replace(take, do=action, value=(), is_answered=False)
+    return replace(outline, calls=(*outline.calls, take, use, replace(take, do="release", value=())))
+
+
 def _end_s(call: Operation) -> float:
     return call.last_time / NANOSECONDS

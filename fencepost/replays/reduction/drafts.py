@@ -15,7 +15,13 @@ from checker import Finding
 from checker.faults.traits import Topology, traits
 from fencepost.diagnosis.clusters.cluster import LEADER_LAG_S, Cluster
 from fencepost.diagnosis.first_violations import shown_s
-from fencepost.replays.reduction.background import WARM_UP_S, with_long_log, with_warm_up, with_writes
+from fencepost.replays.reduction.background import (
+    WARM_UP_S,
+    with_long_log,
+    with_use_after_faults,
+    with_warm_up,
+    with_writes,
+)
 from fencepost.replays.reduction.key_calls import broken_call, key_calls
 from fencepost.replays.reduction.outline import UPKEEP, Election, Fault, Outline
 from fencepost.replays.reduction.retelling import leases_end
@@ -64,6 +70,8 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
     lease_ms = max(base.workload.lease_ms, 2000 * WARM_UP_S if leases_end(base) else 0)
     # A call that has stopped working had been in use, if only in the cluster's earlier cases.
     broken = [action for action in UPKEEP if action == broken_call(finding)]
+    if broken and own.shows_at_end:
+        own = with_use_after_faults(own, broken[0], lease_ms)
     found = {"own steps": with_warm_up(own, broken, lease_ms)}
     for forced in own.only_cited().with_leader_cut_off_first():
         found["leader cut off first"] = forced

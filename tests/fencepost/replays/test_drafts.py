@@ -130,7 +130,8 @@ def test_a_call_that_fails_after_healing_is_in_use_before_the_faults(base):
     final = [(30, 'nemesis phase {"name": "final"}'), *call(31, 1, "acquire a", "ok 1")]
     parts = leader(0, "n1"), fault("kill", "n2", 1, 2), final, *(call(at, 1, "lost a 1", "info") for at in (32, 60))
     story = first_story(base, *parts, claim="available", cites=["lost"])
-    _, checks, enough, release = story.workload.steps
+    _, checks, enough, release, *afterwards = story.workload.steps
+    assert [step.do for step in afterwards] == ["acquire", "lost", "release"]
     assert (checks.do, checks.until, story.nemesis[0].after) == ("lost", (enough.id,), (release.id,))
     assert checks.retry_ns > enough.at_ns > 10 * 10**9
     first, *_ = drafted(base, *parts, claim="available").values()
