@@ -74,7 +74,7 @@ class ControlLocks:
         self._granted_ns: dict[Owner, int] = {}
         self._failed_ns: dict[Owner, int] = {}
         self._doubted: set[Owner] = set()
-        #: The keys of the control locks that were found gone, and of those before them.
+        #: The keys of the control locks that were found gone.
         self._spent: set[str] = set()
         self._lanes = {Owner(client): _Lane(client) for client in clients.threads}
         #: The threads that must start no call of the workload.
@@ -154,7 +154,7 @@ class ControlLocks:
                 return
             answer = await self._probes.ask(older[-1].key, node)
             if answer is Answer.OK:
-                self._spent.update(control.key for control in older)
+                self._spent.add(older[-1].key)
             elif answer is Answer.REFUSED:
                 await self._probes.keeps_refusing(older[-1].key, node)
 
