@@ -34,7 +34,7 @@ def shown_at(finding: Finding, events: Sequence[Event]) -> int:
         return max(0, bisect_right(events, time_s, key=lambda event: event.time / NANOSECONDS) - 1)
     if term := re.search(r" led term (\d+)", finding.message):  # a node's own record of an election has no time
         leaders = (event for event in events if event.f == "leader")
-        return next((one.index for one in leaders if ((one.value or {}).get("term") or 0) >= int(term[1])), last)
+        return next((one.index for one in leaders if ((one.value or {}).get("term") or 0) > int(term[1])), last)
     # The index of `agreement` is one of the nodes' log.
     return last if finding.claim == replica_digests.CLAIM else min(last, int(data.get("index", last)))
 

@@ -62,7 +62,7 @@ class LibraryRun:
 def when(finding: Finding, cluster: Cluster) -> str:
     """Return the last faults during a violation, or else the last one before it."""
     earlier = [fault for fault in cluster.timeline.faults if fault.took_effect and fault.start_s <= cluster.shown_s]
-    if earlier and not finding.faults and not has_time(finding):
+    if cluster.timeline.faults and not finding.faults and not has_time(finding):
         return "at a moment that the history does not show"
     cited = {fault.id for fault in finding.faults}
     during = [fault for fault in earlier if fault.id in cited or cluster.shown_s <= (fault.end_s or math.inf)]
