@@ -173,6 +173,11 @@ class Cluster:
         before = [other for other in self.between(fault.start, fault.start) if other is not fault]
         return self.lacks_majority(node, [*before, fault]) and not self.lacks_majority(node, before)
 
+    def is_carried_over(self, call: Operation) -> bool:
+        """Return whether a call was made in an earlier period of a search. Its time is not known."""
+        start = next((event for event in self.history.events if event.f == "phase"), None)
+        return start is not None and (start.value or {}).get("name") == "main" and call.end < start.index
+
     def leader_at(self, position: int) -> str | None:
         """Return the node that was last seen to lead before a position; None if the service names no leader."""
         return next((leader.node for leader in reversed(self.timeline.leaders) if leader.index < position), None)

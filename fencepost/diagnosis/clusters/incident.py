@@ -225,7 +225,7 @@ def _may_have_freed(call: Operation, grant: Operation, answer: Operation) -> boo
     """Return whether a call is a release between a grant and an answer. Even a denied one may have removed the lock."""
     if call.f != "release" or call is answer or (call.outcome == "fail" and not is_denial(call)):
         return False
-    return call.index < answer.end and grant.last_time < _ended(call)
+    return call.index < answer.end and (grant.end < call.index or grant.last_time < _ended(call))
 
 
 def _final_release(calls: Sequence[Operation]) -> Operation | None:

@@ -151,6 +151,8 @@ def _has_lease(incident: Incident) -> bool:
 def _fault_just_after(incident: Incident, write: Operation) -> Fault | None:
     """Return the fault that took out a node just after it confirmed. Without a known leader, any node may have."""
     cluster = incident.cluster
+    if cluster.is_carried_over(write):
+        return None
     confirmers = cluster.possible_servers(write) if cluster.timeline.leaders else cluster.nodes
     latest_s = write.last_time / NANOSECONDS + REPLICATION_LAG_S
     for fault in incident.faults:

@@ -148,6 +148,8 @@ class _Lines:
             text += f": {call_words.result(first, cluster)}{repeats(len(group), group[-1].last_time)}"
         if len(group) == 1 and time_ns - first.invoke.time > PROMPT_NS:
             text += f"; called at {clock(first.invoke.time)}"
+        if cluster.is_carried_over(first):
+            text += "; in an earlier period"
         if time_ns < first.last_time and not self._is_pending(first):
             text += f"; the reply arrives at {clock(first.last_time)}"
         if sent := self._requests.of(first):
