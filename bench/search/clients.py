@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.black_box.lockd_client import Lockd, NotGrantedError, UnknownOutcomeError
+from checker.error_reasons import PROCESS_GONE
 from cluster.concurrency import all_of
 from cluster.libraries.clients import LibraryClients, Server
 from cluster.libraries.runtime.call_dispatch import raised
@@ -51,6 +52,8 @@ class Process:
         return {"ok": {"token": self._adapter.token(lock)}}
 
     async def _release(self, number: int) -> dict[str, Any]:
+        if number not in self._locks:
+            return {"fail": PROCESS_GONE}
         return {"ok": {}} if await self._adapter.release(self._locks[number]) else {"fail": "not-held"}
 
     async def kill(self) -> None:
