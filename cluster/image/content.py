@@ -26,7 +26,7 @@ from cluster.venvs.installer import InstallError, uv
 #: but uses only the standard library.
 NOT_FOR_NODES = frozenset(
     {"image", "libraries", "fuse_disk", "places", "systems", "wire", "pip_requirements.py", "code_identity.py", "venvs"}
-    | {"process_identity.py", "reaping.py"}
+    | {"process_identity.py", "reaping.py", "log_patterns.py"}
 )
 
 #: What runs from the agent image.

@@ -23,7 +23,7 @@ from cluster.node import cli as lockd
 from fencepost.commands import app
 from tests.compatibility.interface import command_line
 from tests.docs.markdown import DOCS, ROOT, Block, all_blocks, is_generated
-from tests.fencepost.commands.test_installed import wheel
+from tests.fencepost.commands.installations import wheel
 from tests.fencepost.typed import fencepost
 
 MANUAL = sorted(DOCS.rglob("*.md"))

@@ -14,10 +14,20 @@ from checker.faults.known_limits import FAILOVER, RESTART_POLICY, SERVER_CLOCK
 from checker.promises import EVERYTHING
 from checker.verifier.mutual_exclusion import verify
 from tests.checker import script
-from tests.checker.claims.timed_lines import LEADER, acquire, apart, fault, outcome, release
+from tests.checker.claims.timed_lines import (
+    LEADER,
+    USED,
+    acquire,
+    apart,
+    attempts,
+    elected,
+    fault,
+    jump,
+    outcome,
+    release,
+)
 
 RAISES = "info raised ConnectionError: refused"
-USED = acquire(1, 1) + release(2, 1)
 
 
 def events(lines):
@@ -32,19 +42,6 @@ def check(claim, lines, options=None, **promises):
 
 def is_violated(*arguments, **promises):
     return bool(check(*arguments, **promises).violated)
-
-
-def attempts(start, end, answer, process=1):
-    return [line for at in range(start, end) for line in acquire(at, process, answer, lease_s=3)]
-
-
-def elected(at, node):
-    return at, f'nemesis leader {{"node": "{node}", "term": 2}}'
-
-
-def jump(node, seconds, start, end, *, breaks=False, **detail):
-    lines = fault("clock", node, start, end, **{"clock": "wall", "jump": round(seconds * 10**9), **detail})
-    return [(at, line[:-1] + ', "breaks": ["clock_error"]}' if breaks else line) for at, line in lines]
 
 
 PAUSES = [line for at in range(5, 120, 2) for line in fault("pause", "n3", at, at + 0.5)]

@@ -14,8 +14,19 @@ from checker.faults.client_contact import CUT_OFF, NO_QUORUM
 from checker.faults.exemptions import BLIND_RELEASE, LAGGING_NODE, SLEEPING_WAITER
 from checker.faults.known_limits import CLOSED, FAILOVER
 from checker.verdict import Sight
-from tests.checker.claims.test_exemption_ends import USED, attempts, elected, jump
-from tests.checker.claims.timed_lines import LEADER, SESSION, acquire, check, fault, outcome, release
+from tests.checker.claims.timed_lines import (
+    LEADER,
+    SESSION,
+    USED,
+    acquire,
+    attempts,
+    check,
+    elected,
+    fault,
+    jump,
+    outcome,
+    release,
+)
 
 TEN_S = {**SESSION, "session_timeout_s": 10, "connects_to": "assigned"}
 OUTAGE = [LEADER, *fault("pause", "n2", 3, 11), elected(11, "n3")]

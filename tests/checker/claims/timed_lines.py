@@ -52,3 +52,19 @@ def outcome(results):
 
 def apart(node, others):
     return [link for other in others.split() for link in ([node, other], [other, node])]
+
+
+def attempts(start, end, answer, process=1):
+    return [line for at in range(start, end) for line in acquire(at, process, answer, lease_s=3)]
+
+
+def elected(at, node):
+    return at, f'nemesis leader {{"node": "{node}", "term": 2}}'
+
+
+def jump(node, seconds, start, end, *, breaks=False, **detail):
+    lines = fault("clock", node, start, end, **{"clock": "wall", "jump": round(seconds * 10**9), **detail})
+    return [(at, line[:-1] + ', "breaks": ["clock_error"]}' if breaks else line) for at, line in lines]
+
+
+USED = acquire(1, 1) + release(2, 1)
