@@ -73,6 +73,7 @@ class WalkDriver:
             quorum=promises.quorum or scenario.quorum,
             has_leader=judging.fails_over(scenario.system) is not False,
             lease_s=_outlasted_s(scenario, promises),
+            outages_end_locks=promises.lease in ("session", "renewed"),
         )
         load: Load = self._steady or OtherLoad()
         waits = ServiceWaits(terrain, self._watch, load, self._give_up)

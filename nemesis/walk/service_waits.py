@@ -39,6 +39,8 @@ class Terrain:
     has_leader: bool = True
     #: For how long a cut outlasts its failover, so that the leases of the holders behind it end.
     lease_s: float = 0
+    #: Whether an outage may rightly end a lock, as it may end a session.
+    outages_end_locks: bool = False
 
 
 class ServiceWaits:

@@ -134,10 +134,8 @@ class Walk:
         aim = next(self._aims)
         shape = next(self._shapes) if kind == kinds.PARTITION and self._away_max else ISOLATED
         is_outage = kind is not None and MOVES[kind].part is Part.OUTAGE
-        if not (self._chains and is_outage and shape != BRIDGE) and not await self._settle():
+        if not await self._prepare(shape, chained=self._chains and is_outage and shape != BRIDGE):
             return False
-        if shape != ISOLATED:
-            await self._make_room()
         await self._start_background()
         node = self._victim(aim if shape == ISOLATED else Aim.LEADER)
         if kind is None:
@@ -156,6 +154,17 @@ class Walk:
             return await self._cut_partly(replace(spec, shape=shape), node)
         await self._take_away(None if aim is Aim.SAME and self._away else spec, node, next(self._restarts))
         return await self._outlast(next(self._ends))
+
+    async def _prepare(self, shape: str, *, chained: bool) -> bool:
+        """Let the nodes return that must be back before the next fault."""
+        since, away = self._watch.position, len(self._away)
+        if not chained and not await self._settle():
+            return False
+        if shape != ISOLATED:
+            await self._make_room()
+        if len(self._away) < away and self._terrain.outages_end_locks:
+            return await self._read_back(since)  # or the next outage would excuse what a returning node has done
+        return True
 
     def _hits_another_service(self, kind: str) -> bool:
         can = kind in (kinds.KILL, kinds.PAUSE) and bool(self._terrain.other_services) and not self._measures

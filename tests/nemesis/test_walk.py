@@ -117,6 +117,11 @@ def test_a_bare_majority_is_asked_through_each_of_its_nodes(size):
     assert all(nodes == up and len(up) == size // 2 + 1 for nodes, up in asked)
 
 
+def test_a_session_lock_is_read_back_between_a_return_and_the_next_outage():
+    cluster = Cluster().walked(("pause",), steps="single", outages_end_locks=True)
+    assert sum(len(nodes) == 3 for nodes, _ in cluster.asked) == len(cluster.specs) - 1
+
+
 def test_no_fault_follows_a_suspect_key():
     class Damaged(Cluster):
         def read_back(self, nodes):
