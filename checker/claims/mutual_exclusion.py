@@ -200,7 +200,7 @@ def finding(
         roles.append((second, "held the lock before that acquire returned"))
     else:
         renewed = ", and renewed since" * (last.index == first.index == seen.get("holder") and "renewals" in seen)
-        roles.append((last, f"{until} ({_why(clash, last, terms)}{renewed})"))
+        roles.append((last, f"{until} ({_why(clash, first, last, terms)}{renewed})"))
         roles.append((second, "acquired the lock meanwhile" if second.f == "acquire" else "shows another holder"))
     data: dict[str, Any] = {
         "kind": ASSUMPTION_BROKEN if broken else "overlap",
@@ -290,8 +290,10 @@ def _last_lease(clash: Overlap, operations: _Cited) -> Operation | None:
     return next((operations.at(place) for place, one in enumerate(operations.outlines) if one.index in ends), None)
 
 
-def _why(clash: Overlap, last: Operation, terms: LeaseTerms) -> str:
+def _why(clash: Overlap, grant: Operation, last: Operation, terms: LeaseTerms) -> str:
     lease = "" if last.lease_ns is None or terms.endless else f"lease {last.lease_ns / NANOSECONDS:g} s, "
+    if clash.until == terms.ends(grant) != NEVER:
+        return f"{lease}not released, but a fault may have ended it then"
     if clash.until == clash.first.given_up != NEVER:
         return f"{lease}given up at {clash.until[0] / NANOSECONDS:.3f} s"
     return f"{lease}not released"

@@ -194,7 +194,7 @@ class Contact:
         return self._services[node, needed_ns]
 
     def _shown_by(self, calls: Iterable[Operation], needed_ns: int) -> _Service:
-        late, failed, answered, grants = [], [], [], []
+        late, failures, answered, grants = [], [], [], []
         for call in calls:
             due = wait_end(call) if call.f == "acquire" else call.invoke.time
             ended = call.last_time
@@ -204,18 +204,26 @@ class Contact:
                     grants.append((call.index, ended))
             elif _failed(call):
                 if not self._own_fault(call):
-                    failed.append((self._failing_since(call), ended))
+                    failures.append(call)
             elif ended - due >= needed_ns and not self._own_fault(call):
                 late.append((due, ended))
         granted = sorted(ended for _, ended in grants)
+        failed = [(self._failing_since(call, granted), call.last_time) for call in failures]
         return _Service(indexed([*late, *failed]), indexed(failed), sorted(answered), granted, _FirstEnds(grants))
 
-    def _failing_since(self, call: Operation) -> int:
-        """Return since when (ns) a failed call shows trouble. One that a kill ended may have been waiting its turn."""
+    def _failing_since(self, call: Operation, granted: Sequence[int]) -> int:
+        """Return since when (ns) a failed call shows trouble. `granted` has the times of its server's prompt grants.
+
+        It may have been waiting its turn until a kill ended it, or if it went on waiting after such a grant.
+        """
         since = call.last_time - DETECTION_NS
         outages = self._outages.overlapping(since, call.last_time)
         kills = (one.start for one in outages if one.closes and one.start >= since)
-        return max(call.invoke.time, *kills, 0)
+        served = 0
+        # If no leader is reported, a waiter may be all that shows an election.
+        if self._timeline.leaders and (place := bisect_right(granted, min(since, wait_end(call)))):
+            served = granted[place - 1]
+        return max(call.invoke.time, *kills, served)
 
     def _own_fault(self, call: Operation) -> bool:
         return any(one.clients is not None for one in self._impacts.affecting(call, call.invoke.time, call.last_time))

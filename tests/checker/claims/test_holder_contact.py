@@ -163,6 +163,33 @@ def test_an_overlap(promises, lines, second_s, expected):
     assert outcome(check("mutual-exclusion", acquire(2, 1) + lines + acquire(second_s, 2), 3, **promises)) == expected
 
 
+@pytest.mark.parametrize(
+    ("leaders", "wait_ms", "other", "expected"),
+    [
+        ([LEADER, *elected(4)], 12_000, calls([8], "ok"), "invalid"),
+        ([LEADER, *elected(4)], -1, calls([8], "ok"), "invalid"),
+        ([LEADER, *elected(4)], 0, calls([8], "ok"), NO_QUORUM),
+        ([LEADER, *elected(4)], 12_000, calls([9.4], "ok"), NO_QUORUM),
+        ([LEADER, *elected(4)], 12_000, calls([8], "fail held"), NO_QUORUM),
+        ([LEADER, *elected(4)], 12_000, calls([8], "ok", "n3"), NO_QUORUM),
+        ([LEADER, *elected(7.9)], 12_000, calls([8], "ok"), NO_QUORUM),
+        ([], 12_000, calls([8], "ok"), NO_QUORUM),
+    ],
+    ids=["waits", "no limit", "overdue", "fails at recovery", "a refusal", "another node", "no leader", "no monitor"],
+)
+def test_a_waiter_that_fails_later_shows_no_outage_before_its_node_granted(leaders, wait_ms, other, expected):
+    waiter = [(4.5, f'4 acquire c wait_ms={wait_ms} node="n1"'), (9.5, f"4 {RAISES}")]
+    lines = acquire(2, 1) + leaders + fault("pause", "n2", 3, 30) + waiter + other + acquire(12, 2)
+    assert outcome(check("mutual-exclusion", lines, 3, **RENEWED)) == expected
+
+
+@pytest.mark.parametrize(("released_s", "is_cited"), [(4.5, True), (20, False)])
+def test_the_start_of_an_exemption_is_not_cited_as_a_release(released_s, is_cited):
+    lines = acquire(2, 1) + ISOLATED + acquire(4, 2) + release(released_s, 1, "fail not-held")
+    [finding] = check("mutual-exclusion", lines, 3, **PINNED).claims["mutual-exclusion"].findings
+    assert ("given up" in finding.operations[0].role) == is_cited
+
+
 def test_a_violation_hides_no_doubt_on_another_key():
     other = calls([1], "ok", key="c") + calls([1.5], "ok", key="c")
     result = check("mutual-exclusion", other + acquire(2, 1) + BUSY + acquire(25, 2), 3, **RENEWED).claims[
