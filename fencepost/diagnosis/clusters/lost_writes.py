@@ -129,6 +129,9 @@ def lost(incident: Incident, write: Operation) -> Diagnosis:
     ending = "ended it early" if incident.outlived_failover or incident.lost_renewals else "forgot it"
     if incident.reuses_token and not incident.was_held:  # a node that miscounts has forgotten no grant
         ending = "granted its token again"
+    elif is_grant(write) and not incident.reuses_token and not _has_lease(incident):
+        # Its session may have been ended, or a client may have deleted or ignored the grant.
+        ending = "granted it again" if is_grant(incident.wrong) else "then denied it"
     calls = write.index, incident.wrong.index
     return Diagnosis(f"lost {_noun(write)}", f"{summary} {ending}", origin=write.index, calls=calls)
 

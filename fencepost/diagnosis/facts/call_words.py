@@ -37,7 +37,7 @@ def request(calls: Sequence[Operation], cluster: Cluster, *, with_key: bool = Fa
     if all(_is_death(call) for call in calls):
         verb = "end"
     who = f"client{'s' * (len(clients) > 1)} {', '.join(map(str, clients))}"
-    of_each = [[*_options(call), *(_caller(call) if with_thread else ())] for call in calls]
+    of_each = [[*_options(call, cluster), *(_caller(call) if with_thread else ())] for call in calls]
     options = [option for option in of_each[0] if all(option in own for own in of_each)]
     if nodes := {cluster.named(node) for call in calls if (node := cluster.contact(call))}:
         if cluster.pinned:
@@ -53,13 +53,21 @@ def _is_death(call: Operation) -> bool:
     return call.f == "release" and call.error in (error_reasons.KILLED, error_reasons.DIED)
 
 
-def _options(call: Operation) -> Iterator[str]:
+def _ignores_lease(cluster: Cluster) -> bool:
+    """Return whether the lock's lifetime is known not to be the lease that a call asks for."""
+    promises = cluster.promises
+    if promises is None:
+        return False
+    return promises.lease == "never" or (promises.lease == "session" and promises.session_timeout_s is not None)
+
+
+def _options(call: Operation, cluster: Cluster) -> Iterator[str]:
     value = call.value
     if is_shared(call):
         yield "in shared mode"
     if call.f not in ("acquire", "inspect", "read") and call.token is not None:
         yield f"with token {call.token}"
-    if call.lease_ns:
+    if call.lease_ns and not _ignores_lease(cluster):
         yield f"for {call.lease_ns / 1e9:g} s"
     if isinstance(wait_ms := value.get("wait_ms"), int | float) and wait_ms:
         yield "waiting without a limit" if wait_ms == UNLIMITED else f"waiting up to {wait_ms / 1000:g} s"

@@ -1,5 +1,7 @@
 """An entry has the fact that decides its bug, and one bug has one entry."""
 
+from dataclasses import replace
+
 import pytest
 
 import checker
@@ -40,6 +42,26 @@ def test_a_long_hold_is_folded_and_keeps_its_renewals():
 def test_a_grant_that_the_new_leader_kept_was_not_forgotten():
     found = diagnosed(*FAILOVER[1:4], call(8.5, 3, "acquire", "fail held"), grant(20, 3))
     assert found is None or "forgot" not in found.summary
+
+
+def test_a_session_lock_that_a_rival_may_have_taken_over_was_not_forgotten():
+    promises = replace(PINNED, lease="session", session_timeout_s=60, on_disconnect="keeps")
+    run = history(leader(0, "n1"), grant(2, 1), fault("kill", "n1", 5, 9), leader(6, "n2"), grant(7, 2))
+    found = diagnosis_of(finding_of(run, EXCLUSION, promises), run, promises)
+    assert found.name == "lost grant"
+    assert "forgot" not in found.summary
+
+
+@pytest.mark.parametrize(
+    ("lease", "timeout_s", "is_shown"),
+    [("ends", None, True), ("session", None, True), ("session", 12, False), ("never", None, False)],
+)
+def test_a_requested_lease_is_shown_only_if_the_lock_may_have_it(lease, timeout_s, is_shown):
+    promises = replace(PINNED, lease=lease, session_timeout_s=timeout_s)
+    run = history(*(call(client, client, "acquire lease_ms=60000", "ok") for client in (1, 2)))
+    finding = finding_of(run, EXCLUSION, promises)
+    found = facts.of_violation(finding, Cluster.at(finding, run, promises))
+    assert any("60 s" in fact.text for fact in found) == is_shown
 
 
 @pytest.mark.parametrize("survives", [False, True])
