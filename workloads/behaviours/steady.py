@@ -306,6 +306,7 @@ class Steady:
             # The harness records a release, which was never called, for each lock of a client whose process has ended.
             if (hold := client.hold_of(event.key)) is not None:
                 self._drop(client, hold)
+                self.ledger.note_unknown(hold.key)
         elif event.type == "invoke":
             client.node = client.node or str(event.node)
             client.called_ns = event.time
@@ -469,6 +470,8 @@ class Steady:
         self._end_ns = now
         # They get twice as long if the time limit allows.
         self._questions_end_ns = min(now + CHALLENGES_NS, max(now, self._limit_ns)) + CHALLENGES_NS
+        for key in self._contended:
+            self.ledger.note_free(key)
         self.ledger.end_rests()
         for client in self._clients:
             for hold in client.holds if client.is_rival else ():

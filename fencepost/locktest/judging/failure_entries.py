@@ -1,6 +1,7 @@
 """Groups the failures of a `fencepost test` into one entry per bug, by the rules of `fencepost.findings.same_bug`.
 
-Each failure keeps its signature, and is accepted or not on its own. A suite makes one finding of an entry.
+Each failure keeps its signature, whose acceptance also covers the milder failures of its entry. A
+suite makes one finding of an entry.
 """
 
 from __future__ import annotations

@@ -48,6 +48,8 @@ class Cluster:
     #: The kinds that it has had, the latest first, and the last calls of its previous period.
     had: list[str] = field(default_factory=list)
     last_calls: Sequence[Event] = ()
+    #: The mode of its latest period with faults.
+    mode: Mode | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +77,7 @@ class Chooser:
         self._expires = promises.lease != "never" and promises.permits == 1 and availability.CLAIM in plan.base.checks
         self._has_shown_expiry = False
         self._has_stuck_key = False
-        #: The mode of the latest period with a violation, with which trials begin.
+        #: The mode that led to the latest violation, with which trials begin.
         self._suspect: Mode | None = None
 
     @property
@@ -118,10 +120,10 @@ class Chooser:
         self._turns[cluster.lap] += 1
         return cluster.lap[(self._turns[cluster.lap] - 1) % len(cluster.lap)]
 
-    def demand(self, cluster: Cluster, number: int, mode: Mode | None) -> Period | None:
+    def demand(self, cluster: Cluster, number: int) -> Period | None:
         """Return the period that demands the keys abandoned up to period `number`; None if none are due."""
         is_last = number == CLUSTER_PERIODS_MAX
-        is_due = is_last or (mode is not None and mode.brief_lease)
+        is_due = is_last or (cluster.mode is not None and cluster.mode.brief_lease)
         if not (self._expires and is_due and (keys := cluster.abandoned.take(only_brief=not is_last))):
             return None
         period = self._demand(f"{_name(cluster, number)}.expiry", keys, self._draws(cluster, -number))
@@ -144,7 +146,9 @@ class Chooser:
         self.measurements.add(attempt)
         if period.mode is not None:
             cluster.abandoned.add(attempt, random.Random(f"{attempt.case.scenario.seed}/abandoned"))
-            self._suspect = period.mode if attempt.violations else self._suspect
+            cluster.mode = period.mode
+        if attempt.violations:
+            self._suspect = cluster.mode
         if period.demands and attempt.violations:
             self._has_stuck_key = True
         elif period.shows_expiry and not (attempt.doubts or attempt.gap):

@@ -277,7 +277,7 @@ class Searcher:
             yield period
             if not cluster.is_trial and self._has_its_bug():
                 return
-            if (demand := self._chooser.demand(cluster, number, period.mode)) is not None:
+            if (demand := self._chooser.demand(cluster, number)) is not None:
                 yield demand
                 if self._may_settle(demand.case):
                     again = self._chooser.demand_again(self._state.log.of(demand.case.name)[0].attempt)

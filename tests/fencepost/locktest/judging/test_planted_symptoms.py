@@ -13,7 +13,7 @@ from unittest import mock
 import pytest
 
 from checker.promises import EVERYTHING
-from fencepost.findings.accepted import Accepted
+from fencepost.findings.accepted import Accepted, covers
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.runs.results import judging
@@ -123,7 +123,16 @@ def check(name, symptom, moment, draw, folder):
     first = test_state.log.of(case)[0]
     own = {cause.claim for cause, finding in first.causes.items() if finding.key in (KEY, None)}
     own.update(accounts.CLAIMS[kind])
-    others = [bug for bug in (*strict.parts, *strict.unconfirmed) if not (case in bug.cases and bug.claim in own)]
+    # Accepting one part of an entry covers its milder parts.
+    others = [
+        part
+        for bug in (*strict.failures, *strict.unconfirmed)
+        for part in bug.parts
+        if not any(
+            case in one.cases and one.claim in own and (one == part or covers(part.violated, one.violated))
+            for one in bug.parts
+        )
+    ]
     accepted = {bug.id: Accepted(bug.id, "known") for bug in others if draw.random() < 0.9}
     safety_only = kind in (OVERLAP, TOKEN) and draw.random() < 0.5
     result = test_state.summarize(lock, *rest, Tolerance(safety_only, accepted))

@@ -437,9 +437,9 @@ def test_a_late_rejoin_passes_once_it_is_declared(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("model", [NodeOnceRejoinsLate, StarvesAndOnceKeepsAReleasedKey])
-def test_a_symptom_that_no_other_cluster_repeats_is_no_pass(model, tmp_path):
-    assert fuzz(model, tmp_path / "store")[0]["exit_code"] == 2
+@pytest.mark.parametrize(("model", "code"), [(NodeOnceRejoinsLate, 2), (StarvesAndOnceKeepsAReleasedKey, 1)])
+def test_a_symptom_that_no_other_cluster_repeats_is_no_pass_and_fails_if_it_lasts(model, code, tmp_path):
+    assert fuzz(model, tmp_path / "store")[0]["exit_code"] == code
 
 
 @pytest.mark.parametrize(
