@@ -41,7 +41,9 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
         usual_s = searcher.boot_s + reduction.usual_s(searcher.log.effort)
         replay = _replay(scenario, failure.claim, reduction.kinds, usual_s)
         replays.setdefault(attempt.outcome.folder.repro, {})[failure.claim] = replay
-        rows = [("Needs", _needs(reduction, searcher, usual_s))]
+        # A period's further symptoms share its replay, although they may have followed later faults.
+        shared = "" if failure in (*result.failures, *result.unconfirmed) else ". That counts all symptoms of this bug"
+        rows = [("Needs", _needs(reduction, searcher, usual_s) + shared)]
         failure = _in_context(failure, attempt)
         failure = replace(failure, message=_GENERATED_KEYS.sub("", failure.message))
         return replace(failure, rows=(*rows, *failure.rows), also=tuple(map(with_details, failure.also)))
