@@ -8,6 +8,7 @@ import json
 import msgspec
 import pytest
 
+from fencepost.audit import gaps
 from fencepost.audit.result import AuditedRun, Result
 from fencepost.locktest.clusters import faults
 from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
@@ -58,8 +59,12 @@ def test_the_filter_and_the_untried_faults_are_in_the_page_the_statement_and_ver
     verified = everyones_lock.fencepost("audit", "verify", "audit", cwd=tmp_path)
     assert verified.returncode == 0, verified.stdout
     for text in (html.unescape((tmp_path / "audit/audit.html").read_text()), verified.stdout):
-        for fact in ("filtered to kill", f"{len(ran)} case", "client-pause", *scope["faultsNotTried"]):
+        for fact in ("filtered to kill", f"{len(ran)} case", "client-pause"):
             assert fact in text
+        # One list names each either as a row or by its kind of fault.
+        for row in scope["faultsNotTried"]:
+            assert row in text or gaps._is_among(row, statement["predicate"]["untested"])
+        assert "drop-reply" in text
 
     scope["filter"] = []
     file.write_text(json.dumps(statement))
