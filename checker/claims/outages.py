@@ -204,7 +204,8 @@ class Outages:
             during = between(self._history.operations, since, event.time, lambda call: call.invoke.time)
             failures = [call for call in during if call.f == wait.call and call.node in silent]
             failures = [call for call in failures if call.completion and not waits.has_worked(call.completion)]
-            if not failures or self._serving(since, event.time).isdisjoint(silent):
+            kept_failing = any(call.last_time > (since + event.time) // 2 for call in failures)
+            if not kept_failing or self._serving(since, event.time).isdisjoint(silent):
                 return
         else:
             headline = f"{nodes} granted no lock {within}, although healed"

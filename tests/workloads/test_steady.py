@@ -78,6 +78,15 @@ def test_a_key_whose_acquire_certainly_failed_must_be_free_unless_its_node_crash
     assert load.has_suspect == suspect
 
 
+def test_each_probe_makes_every_kind_of_call():
+    service, answers = LockService(0), {"renew": (MS, Outcome("ok")), "lost": (MS, Outcome("info", error="timeout"))}
+    load = Walked(replace(SPEC, asks=("renew", "lost")))
+    load.next_ns = 100 * S
+    load.set_rate(3)
+    history = load.history(lambda call, now: answers.get(call.op.f) or service(call, now))
+    assert {one.f for one in invokes(history) if 10 * S < one.time < 15 * S} == {"acquire", "renew", "lost", "release"}
+
+
 def test_holders_at_a_node_that_is_away_only_renew_and_check():
     spec = replace(SPEC, asks=("renew", "lost"), lease_ms=3000)
     service, answers = LockService(0), {"renew": (MS, Outcome("ok")), "lost": (MS, Outcome("fail", error="held"))}

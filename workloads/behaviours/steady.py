@@ -400,8 +400,10 @@ class Steady:
         if event.f == "release":
             self._released(client, hold, event, answered=answered)
             return
-        may_expire = self._scripts is not None
-        hold.check_is_due = event.f == "renew" and may_expire and LOST in self._spec.asks
+        if event.f == LOST:
+            hold.check_is_due = False
+        elif self._scripts is not None:  # leases are short, so any renewal may have been the last
+            hold.check_is_due = LOST in self._spec.asks
         if event.f == "renew":
             hold.renew_ns = event.time + (self._renewal_interval_ns if answered else RETRY_NS)
         if (event.f, event.type) == ("renew", "ok"):
