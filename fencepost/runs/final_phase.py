@@ -49,6 +49,7 @@ from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
 from workloads.behaviours import steady
 from workloads.behaviours.final_generator import PATIENCE_MS, per_thread_steps
+from workloads.behaviours.read_back import MUST_BE_FREE
 from workloads.generators.client_state_machine import Step, names
 from workloads.generators.combinators import idle
 from workloads.generators.generator import Generator
@@ -301,7 +302,7 @@ class FinalPhase:
     async def _demand_refused(self, clients: Interpreter, threads: Sequence[int]) -> None:
         """Demand the free keys whose last call was refused. Under full load, starved servers would explain that."""
         may_be_held = self._orphans.keys() | {grant.key for grant in self._unreleased.values()}
-        questions = {key for key in self._refused if self._last_acquire[key].value.get("step") == steady.MUST_BE_FREE}
+        questions = {key for key in self._refused if self._last_acquire[key].value.get("step") == MUST_BE_FREE}
         if set(EVERYTHING) <= set(self._promises.survives):
             self._certainly_free = questions
         keys = sorted(questions | (self._refused - may_be_held))[: len(threads)]

@@ -8,9 +8,8 @@ So here a key is dropped at its first error. The clients have two roles:
   silence of their node, for `hold` or until newer ones need the room. They renew and check them.
 - *Rivals* contend for `keys` keys. If `hold` outlasts the lease, they also play `lease_scripts`.
 
-A *read-back* asks for the keys of the `key_ledger`: a held one through each node, and a free one through one node,
-since that grant would repair the others. A walk of faults orders one in each epoch. Without a walk, a node is asked
-when its silence ends. A free key that keeps being refused is *suspect*, and the final phase demands it.
+A walk of faults orders a `read_back` in each epoch. Without a walk, a node is asked when its silence ends. The final
+phase demands the suspect keys.
 
 With `overrun`, writers abandon that share of their kept locks, one each at most, so that a later run can demand them.
 They also leave that share of their failed releases at that, as most applications do, instead of repeating them.
@@ -31,18 +30,18 @@ import itertools
 import random
 from collections import defaultdict
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from checker.bounds import REFUSALS_MIN
 from checker.error_reasons import GAVE_UP, NOT_CONNECTED
 from checker.history import Event
 from checker.operations import LOST
 from workloads.behaviours.key_ledger import KeyLedger
 from workloads.behaviours.lease_scripts import CAST, GAP_NS, WAITER, LeaseScripts
 from workloads.behaviours.node_activity import NodeActivity
-from workloads.behaviours.steady_client import KEPT_MAX, Client, Hold, Request
+from workloads.behaviours.read_back import MUST_BE_FREE, ReadBack
+from workloads.behaviours.steady_client import KEPT_MAX, RETRY_NS, Client, Hold, Request
 from workloads.generators.client_state_machine import NS_PER_MS, OBSERVATIONS, names
 from workloads.generators.generator import Answer, Context, Generator, Op, Wait
 from workloads.script_thread_mapping import STEP
@@ -52,8 +51,6 @@ KIND = "steady"
 #: Signals: a fault begins or ends; no more faults follow, and every node serves; the time for recovery is over. The
 #: last two end the workload.
 FAULTS_CHANGE, ROLL_CALL, FAULTS_OVER = "faults.change", "faults.roll-call", "faults.over"
-#: The names of a read-back's calls.
-MUST_BE_HELD, MUST_BE_FREE = QUESTIONS = "must-be-held", "must-be-free"
 
 #: Without this rest after an error, the clients of a dead node would take the CPU from the others.
 BACKOFF_MS = 100, 700
@@ -63,8 +60,6 @@ IDLE_NS = 100 * NS_PER_MS
 KEPT_PER_SILENCE, KEPT_SHARE = 2, 0.005
 #: The longest hold of a contended key.
 CONTENDED_NS = 40 * NS_PER_MS
-#: The pause before a failed renewal or a refused question is repeated.
-RETRY_NS = 1000 * NS_PER_MS
 #: How long the last questions may take. Those of a blocking lock end only with the release.
 CHALLENGES_NS = 2000 * NS_PER_MS
 #: A lock that lasts as long as its client is blocked until a release gets through.
@@ -73,9 +68,8 @@ RELEASES_MAX = 3
 
 @dataclass(slots=True, eq=False)
 class _Node(NodeActivity):
-    #: How many of its next grants are kept, and the acquires that its clients make next.
+    #: How many of its next grants are kept.
     to_keep: int = 1
-    requests: list[Request] = field(default_factory=list)
     #: When a call first failed since its last answer.
     failed_ns: int | None = None
 
@@ -96,12 +90,11 @@ class Steady:
         self._fresh = (f"{spec.prefix}s{tag}-{number}" for number in itertools.count(1))
         self._contended = [next(self._fresh) for _ in range(spec.keys)]
         self.ledger = KeyLedger(self._draws)
+        self._read_back = ReadBack(self.ledger, self._draws)
         self.has_suspect = False
         outlasts = spec.hold_ms[1] > spec.lease_ms
         self._scripts = LeaseScripts(spec.lease_ms, self._draws, self._send_to_rival) if outlasts else None
         self._last_released: str | None = None
-        #: The waits that the lock has been seen to end with a refusal.
-        self._limited_ms: set[int] = set()
         self._nodes: defaultdict[str | None, _Node] = defaultdict(_Node)
         self._clients = [Client(thread, thread < max(1, spec.clients // 3)) for thread in range(spec.clients)]
         self._is_walked = self._trusts_leases = False
@@ -136,19 +129,16 @@ class Steady:
                 client.latest.is_tracked = True
         self._away = nodes
         self.ledger.note_away(nodes)
-        self._drop_questions()
+        self._read_back.drop_questions(self._nodes)
 
     def read_back(self, nodes: Sequence[str]) -> None:
-        self._drop_questions()
+        self._read_back.drop_questions(self._nodes)
         self._ask(nodes)
         self.ledger.next_epoch(nodes)
 
     @property
     def is_reading(self) -> bool:
-        queued = (request for node in self._nodes.values() for request in node.requests)
-        # A lock that has never refused may block until its holder releases.
-        open_ = (client.request for client in self._clients if client.request and 0 in self._limited_ms)
-        return any(request.step in QUESTIONS for request in itertools.chain(queued, open_))
+        return self._read_back.awaits_answers(self._clients)
 
     def waiter(self) -> int | None:
         latest_ns = max(client.called_ns for client in self._clients)
@@ -190,7 +180,7 @@ class Steady:
             return upkeep
         if client.is_rival and client.holds:
             return now + IDLE_NS
-        if (request := self._take_request(client, now)) is not None:
+        if (request := self._read_back.take(client, now, ending=self._ending)) is not None:
             return self._acquire(client, request)
         if client.awaited:
             client.rested_ns = now + IDLE_NS
@@ -208,27 +198,6 @@ class Steady:
         if client.node in self._away and not client.is_rival:
             return True  # a hanging acquire would keep it from renewing
         return client.node is not None and self._nodes[client.node].is_crowded(now)
-
-    def _take_request(self, client: Client, now: int) -> Request | None:
-        requests = [] if client.node is None else self._nodes[client.node].requests
-        for request in list(requests):
-            if not self._is_current(request):
-                requests.remove(request)
-            elif request.at_ns <= now and self._may_make(client, request):
-                requests.remove(request)
-                return request
-        return None
-
-    def _is_current(self, request: Request) -> bool:
-        if request.step == MUST_BE_HELD:
-            return self.ledger.is_held(request.key)
-        if request.step == MUST_BE_FREE:
-            return self.ledger.is_free(request.key)
-        return not (self._ending or request.key in self.ledger.unknown)
-
-    def _may_make(self, client: Client, request: Request) -> bool:
-        cannot_block = request.step in QUESTIONS and 0 in self._limited_ms
-        return client.is_rival or (cannot_block and client.hold_of(request.key) is None)
 
     def _turn(self, client: Client) -> Request:
         if not client.is_rival:
@@ -255,44 +224,23 @@ class Steady:
 
     def _send_to_rival(self, request: Request) -> None:
         if rivals := self._idle_rivals():
-            self._nodes[self._draws.choice(rivals).node].requests.append(request)
+            self._read_back.queues[self._draws.choice(rivals).node].append(request)
             self._wake()
 
     # Reading back
 
     def _ask(self, nodes: Sequence[str]) -> None:
-        held = self.ledger.held()
-        for key in self.ledger.free(nodes):
-            self._nodes[self._draws.choice(nodes)].requests.append(self._question_about_free(key))
-        for node in nodes:
-            # First, because they write little, and the newest first, which the last fault has most likely hit.
-            self._nodes[node].requests[:0] = [Request(key, step=MUST_BE_HELD) for key in reversed(held)]
+        self._read_back.ask(nodes)
         for client in self._clients:
             for hold in client.holds[-1:]:
                 hold.check_is_due = LOST in self._spec.asks
         self._wake()
 
-    def _question_about_free(self, key: str) -> Request:
-        return Request(key, on_grant=self._reused, step=MUST_BE_FREE)
-
-    def _drop_questions(self) -> None:
-        for node in self._nodes.values():
-            node.requests = [request for request in node.requests if request.step not in QUESTIONS]
-
-    def _reused(self, hold: Hold) -> None:
-        hold.is_tracked = self._draws.random() < 0.2
-
-    def _refused(self, node: _Node, request: Request, asked_ns: int, now: int) -> None:
-        self._limited_ms.add(request.wait_ms)
-        left_ms = request.wait_ms - (now + IDLE_NS - asked_ns) // NS_PER_MS
+    def _refused(self, client: Client, request: Request, now: int) -> None:
+        left_ms = request.wait_ms - (now + IDLE_NS - client.called_ns) // NS_PER_MS
         if left_ms > 0 and request.key not in self._contended:  # a script polls a lock that cannot wait
-            node.requests.append(replace(request, at_ns=now + IDLE_NS, wait_ms=left_ms))
-        if request.step != MUST_BE_FREE or not self.ledger.is_free(request.key):
-            return
-        if request.refusals < REFUSALS_MIN:  # a node that has just returned may need a moment
-            node.requests.append(replace(request, at_ns=now + RETRY_NS, refusals=request.refusals + 1))
-        else:
-            self.has_suspect = True
+            self._read_back.queues[client.node].append(replace(request, at_ns=now + IDLE_NS, wait_ms=left_ms))
+        self.has_suspect |= self._read_back.note_refusal(client.node, request, now)
 
     # Events
 
@@ -344,7 +292,7 @@ class Steady:
         elif (grant := names(event)) is not None:
             self._granted(client, request, Hold(request.key, grant, client.called_ns, event.time, event.time))
         elif answered:
-            self._refused(node, request, client.called_ns, event.time)
+            self._refused(client, request, event.time)
 
     def _failed(self, client: Client, node: _Node, request: Request | None, event: Event) -> None:
         key = str(event.key)
@@ -371,12 +319,12 @@ class Steady:
             if name in self._after_silence:  # one election silences all nodes, and begins one epoch
                 self.ledger.next_epoch(self._after_silence)
                 self._after_silence.clear()
-            node.requests = [request for request in node.requests if request.step not in QUESTIONS]
+            self._read_back.drop_questions([name])
             self._after_silence.add(name)
             self._ask([name])
         if (key := self._last_released) is not None:
             # Asked first: a token counter that has fallen back soon catches up with this key's token.
-            node.requests.insert(0, Request(key))
+            self._read_back.queues[name].insert(0, Request(key))
             self._last_released = None
             self._wake()
 
@@ -485,7 +433,7 @@ class Steady:
         """Release the kept locks once the questions are over, and return whether that has happened."""
         if now < self._questions_end_ns and self.is_reading:
             return False
-        self._drop_questions()
+        self._read_back.drop_questions(self._nodes)
         for client in self._clients:
             for hold in client.holds:
                 hold.release_ns = now
@@ -498,6 +446,6 @@ class Steady:
         """Return whether to wait for the client's grant. A lock that cannot refuse may rightly wait for a lease."""
         request = client.request
         may_block = request is not None and request.key in self.ledger.unknown
-        if request is not None and may_block and request.wait_ms not in self._limited_ms:
+        if request is not None and may_block and request.wait_ms not in self._read_back.limited_ms:
             return False
         return client.awaited and client.calls != self._spec.operations

@@ -7,10 +7,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from checker.operations import LOST
+from cluster.quantities import NS_PER_MS
 from workloads.generators.generator import Op
 
 #: The locks that one writer keeps, besides its latest. Each may take a connection from a small pool.
 KEPT_MAX = 3
+#: The pause before a failed renewal or a refused question is repeated.
+RETRY_NS = 1000 * NS_PER_MS
 
 
 @dataclass(slots=True, eq=False)
