@@ -90,6 +90,8 @@ class Walk:
         #: Whether every node that is not away has served since it returned, and how long each failover took.
         self._is_settled = False
         self._failovers_s: list[float] = []
+        #: The nodes that lost power with their syncs held, and have not restarted since their recovery.
+        self._interrupted: set[str] = set()
         #: The kinds that have not been drawn yet, and the nodes of which one must be lost to measure a failover.
         self._unused = set(spec.named_kinds)
         self._measures = steps == kinds.FAILOVERS and bool(moves.outages(spec.named_kinds))
@@ -153,7 +155,7 @@ class Walk:
         if shape != ISOLATED:
             return await self._cut_partly(replace(spec, shape=shape), node)
         await self._take_away(None if aim is Aim.SAME and self._away else spec, node, next(self._restarts))
-        return await self._outlast(next(self._ends))
+        return await self._restart_recovered() and await self._outlast(next(self._ends))
 
     async def _prepare(self, shape: str, *, chained: bool) -> bool:
         """Let the nodes return that must be back before the next fault."""
@@ -209,6 +211,22 @@ class Walk:
         self._is_settled &= crash is None
         self._away[:earlier] = self._draws.sample(self._away[:earlier], earlier)
         await self._let_return(len(self._away) - self._away_max)
+
+    async def _restart_recovered(self) -> bool:
+        """Restart the nodes that have recovered from an interrupted write, once they have written more.
+
+        Only the next start reads the files that a recovery leaves, and a snapshot soon replaces them.
+        """
+        nodes = tuple(node for node in self._present() if node in self._interrupted)
+        if not (nodes and self._away and kinds.KILL in self._spec.named_kinds):
+            return True
+        if not await self._majority_serves():
+            return False
+        self._interrupted.difference_update(nodes)
+        await self._pause()
+        await self._last(moves.crash(kinds.KILL, nodes), 0)
+        self._is_settled = False
+        return True
 
     def _restart(self, nodes: Sequence[str]) -> FaultSpec | None:
         kind = next((kind for kind in (kinds.POWER_CUT, kinds.KILL) if kind in self._spec.named_kinds), None)
@@ -356,6 +374,7 @@ class Walk:
         if not self._is_settled or kinds.DISK_STALL not in self._spec.named_kinds:
             return None
         stall = await self._inject(FaultSpec(kinds.DISK_STALL, spec.target))
+        self._interrupted.update(() if stall is None else stall.targets)
         self._load.burst(LOW_RATE)
         await asyncio.sleep(1)
         return stall

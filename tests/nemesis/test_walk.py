@@ -148,6 +148,18 @@ def test_only_a_power_cut_ends_a_node_whose_disk_is_slow():
     assert {spec.fault for spec, (_, slow) in zip(cluster.specs, cluster.strikes, strict=True) if slow} == {"power-cut"}
 
 
+def test_a_node_restarts_again_after_it_has_recovered_from_an_interrupted_write():
+    specs = Cluster().walked(("kill", "partition", "power-cut", "disk-stall"), seconds=900, steps="relays").specs
+    faults = [(spec.fault, set(spec.target)) for spec in specs]
+    interrupted = [
+        (at + 3, nodes)
+        for at, (kind, nodes) in enumerate(faults[:-3])
+        if kind == "disk-stall" and faults[at + 1][0] == "partition" and faults[at + 2] == ("power-cut", nodes)
+    ]
+    assert len(interrupted) > 5
+    assert all(faults[at][0] == "kill" and faults[at][1] >= nodes for at, nodes in interrupted)
+
+
 def test_slow_links_include_those_between_the_nodes_that_hold_the_election():
     specs = Cluster().walked(("kill", "delay")).specs
     assert min(len(spec.target) for spec in specs if spec.fault == "delay") >= 2
