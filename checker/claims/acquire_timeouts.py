@@ -69,6 +69,8 @@ def _faulty_ns(call: Operation, time: DisturbedTime) -> int | None:
     if not is_late and time.faults.is_within_outage(call, time.exemptions.recovery_ns):
         return None
     faults = time.faults.during(call)
+    if is_late and not faults:
+        faults = open_calls.lingering_cuts(call, time.exemptions)
     if (paused_ns := open_calls.short_pauses_ns(faults)) is not None:
         return paused_ns
     faulty_ns = covered_ns(open_calls.explained(call, faults, time.exemptions), call.invoke.time, call.last_time)

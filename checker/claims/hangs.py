@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from checker.bounds import SETTLE_NS
 from checker.faults.disturbed_time import DisturbedTime
+from checker.faults.open_calls import lingering_cuts
 from checker.history import Operation
 from checker.timeline import NANOSECONDS
 
@@ -36,5 +37,6 @@ def _recovered_ns(call: Operation, time: DisturbedTime, recovery_ns: int) -> int
         return call.last_time
     healed_ns = round(max(ends_s) * NANOSECONDS)
     later = (one for one in time.operations if one.invoke.time >= healed_ns and one.node == call.node)
-    served_ns = min((one.last_time for one in later if one.outcome == "ok"), default=healed_ns + recovery_ns)
-    return max(healed_ns + SETTLE_NS, min(served_ns, healed_ns + recovery_ns))
+    due_ns = max([healed_ns, *(cut.delivered for cut in lingering_cuts(call, time.exemptions))]) + recovery_ns
+    served_ns = min((one.last_time for one in later if one.outcome == "ok"), default=due_ns)
+    return max(healed_ns + SETTLE_NS, min(served_ns, due_ns))

@@ -30,6 +30,17 @@ def explained(call: Operation, faults: Sequence[Impact], exemptions: Exemptions)
     return [(fault.start, fault.delivered + recovery_ns) for fault in faults]
 
 
+def lingering_cuts(call: Operation, exemptions: Exemptions) -> list[Impact]:
+    """Return the healed cuts between servers that may still have kept the call's node from its peers.
+
+    Their messages may not have arrived when the call began, and the node had granted no lock since the healing.
+    """
+    began = call.invoke.time
+    delaying = exemptions.impacts.delaying(call, began)
+    cuts = (one for one in delaying if one.outage and one.cuts and call.node in one.nodes and one.end < began)
+    return [cut for cut in cuts if exemptions.tolerated.next_served(call.node, cut.end) > began]
+
+
 def short_pauses_ns(faults: Sequence[Impact]) -> int | None:
     """Return the length (ns) of the faults if they are only short pauses of the client; else None."""
     if any(fault.kind != "client-pause" for fault in faults):
