@@ -81,6 +81,8 @@ class Walk:
         self._restarts, self._ends = dealt(decks.restarts, draws), dealt(decks.ends, draws)
         self._bursts = dealt(BURST_RATES, draws)
         self._away_max = minority(len(terrain.nodes))
+        #: Which of the absent nodes returns. Peers back off for as long as one is away, so none may stay by chance.
+        self._returns = dealt(range(self._away_max), draws)
         self._chains = decks.chained and terrain.quorum != "shrinks" and self._away_max > 0
         #: The nodes, starting with the one that has gone longest without a fault.
         self._queue = draws.sample(terrain.nodes, len(terrain.nodes))
@@ -199,7 +201,6 @@ class Walk:
 
     async def _take_away(self, spec: FaultSpec | None, node: str, restarts: int) -> None:
         """Begin the new faults, and only then end an old one. Otherwise this node could still update that one's."""
-        earlier = len(self._away)
         restart = self._restart([other for other in self._present() if other != node or spec is None][:restarts])
         stall = await self._hold_syncs(restart) or await self._hold_syncs(spec)
         if (fault := await self._strike(spec, node)) is not None:
@@ -209,7 +210,8 @@ class Walk:
         await self._heal(stall)
         await self._heal(crash)
         self._is_settled &= crash is None
-        self._away[:earlier] = self._draws.sample(self._away[:earlier], earlier)
+        if len(self._away) > self._away_max > 1:
+            self._away.insert(0, self._away.pop(next(self._returns)))
         await self._let_return(len(self._away) - self._away_max)
 
     async def _restart_recovered(self) -> bool:

@@ -200,6 +200,12 @@ def test_one_of_five_nodes_may_stay_away_for_several_epochs():
     assert any(len(set().union(*groups[start : start + 4])) == 4 for start in range(len(groups) - 4))
 
 
+def test_none_of_five_nodes_stays_away_for_more_than_four_epochs():
+    away = [out for _, out in Cluster(5).walked(("partition",), seconds=600, steps="relays").strikes]
+    assert len(away) > 100
+    assert not any(set.intersection(*away[start : start + 5]) for start in range(len(away) - 5))
+
+
 @pytest.mark.parametrize(("quorum", "events"), [(None, {"no-service"}), ("shrinks", set()), ("fixed", {"no-failover"})])
 def test_a_quorum_that_shrinks_is_a_stall_only_if_it_was_promised_to_be_fixed(quorum, events):
     cluster = Cluster(shrinks=True).walked(("partition",), steps="relays", quorum=quorum)

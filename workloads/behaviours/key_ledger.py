@@ -10,7 +10,7 @@ The ledger only chooses questions. The checker judges their answers, from the hi
 from __future__ import annotations
 
 import random
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 #: The epochs for which a held key rests, and a free one. A node that was taken away may lead two epochs later.
@@ -33,6 +33,9 @@ class KeyLedger:
         self._epoch = 0
         #: The epoch from which each held key is asked for.
         self._held: dict[str, int] = {}
+        #: For each held key, the nodes that have not been asked for it since they were away or crashed.
+        self._doubted: dict[str, set[str]] = {}
+        self._away: Collection[str] = ()
         self._free: dict[str, _Free] = {}
         #: The nodes that served in the previous epoch, and have not been away since.
         self._served: set[str] = set()
@@ -41,6 +44,7 @@ class KeyLedger:
 
     def note_held(self, key: str, *, rests: bool = True) -> None:
         self._held[key] = self._epoch + (self._draws.choice(HELD_RESTS) if rests else 0)
+        self._doubted[key] = set(self._away)
 
     def note_free(self, key: str, failed_at: str | None = None) -> None:
         """Enter a key that was released, or whose only acquire failed without effect."""
@@ -56,12 +60,32 @@ class KeyLedger:
     def note_crash(self, nodes: Collection[str]) -> None:
         for key in [key for key, entry in self._free.items() if entry.failed_at in nodes]:
             self.note_unknown(key)
+        self._doubt(nodes)
 
     def note_away(self, nodes: Collection[str]) -> None:
+        self._away = nodes
         self._served.difference_update(nodes)
+        self._doubt(nodes)
+
+    def _doubt(self, nodes: Collection[str]) -> None:
+        for doubted in self._doubted.values():
+            doubted.update(nodes)
+
+    def note_refusal(self, key: str, node: str) -> None:
+        self._doubted.get(key, set()).discard(node)
+
+    def nodes_to_ask(self, key: str, serving: Sequence[str]) -> Sequence[str]:
+        """Return the nodes through which to ask for a held key.
+
+        Many services log a refusal too. So while a node is away, asking all would make it need a snapshot.
+        """
+        if not self._away:
+            return serving
+        return [node for node in serving if node in self._doubted[key]] or [self._draws.choice(serving)]
 
     def remove(self, key: str) -> None:
         self._held.pop(key, None)
+        self._doubted.pop(key, None)
         self._free.pop(key, None)
 
     def is_held(self, key: str) -> bool:

@@ -1,7 +1,7 @@
 """Queues the acquires that the workload `steady` must make through a certain node, above all those of a read-back.
 
-A *read-back* asks for the keys of the `key_ledger`: a held one through each node, and a free one through one node,
-since that grant would repair the others. A free key that keeps being refused is *suspect*.
+A *read-back* asks for the keys of the `key_ledger`: a held one through each node that may have lost it, and a free one
+through one node, since that grant would repair the others. A free key that keeps being refused is *suspect*.
 """
 
 from __future__ import annotations
@@ -33,9 +33,10 @@ class ReadBack:
     def ask(self, nodes: Sequence[str]) -> None:
         for key in self._ledger.free(nodes):
             self.queues[self._draws.choice(nodes)].append(Request(key, on_grant=self._reused, step=MUST_BE_FREE))
-        for node in nodes:
-            # First, because they write little, and the newest first, which the last fault has most likely hit.
-            self.queues[node][:0] = [Request(key, step=MUST_BE_HELD) for key in reversed(self._ledger.held())]
+        for key in self._ledger.held():
+            for node in self._ledger.nodes_to_ask(key, nodes):
+                # First, because they write little, and the newest first, which the last fault has most likely hit.
+                self.queues[node].insert(0, Request(key, step=MUST_BE_HELD))
 
     def drop_questions(self, nodes: Iterable[str | None]) -> None:
         for node in nodes:
@@ -59,6 +60,7 @@ class ReadBack:
     def note_refusal(self, node: str | None, request: Request, now: int) -> bool:
         """Ask again for a key that must be free, and return whether it is suspect."""
         self.limited_ms.add(request.wait_ms)
+        self._ledger.note_refusal(request.key, str(node))
         if request.step != MUST_BE_FREE or not self._ledger.is_free(request.key):
             return False
         if request.refusals >= REFUSALS_MIN:  # a node that has just returned may need a moment
