@@ -14,6 +14,8 @@ from collections.abc import Collection, Hashable, Sequence
 from pathlib import Path
 
 from checker import Finding
+from checker.faults.known_limits import LIMITS
+from checker.severity import is_safety
 from fencepost.atomic_files import masked_json
 from fencepost.findings.same_bug import SearchKey, family_of, key_in_search
 from fencepost.locktest.cases.case_scenario import Cause
@@ -25,8 +27,8 @@ from fencepost.locktest.results.result import Failure
 
 #: Has a line for each period with a violation, as soon as it is checked.
 SIGHTINGS = "sightings.jsonl"
-#: So many periods stay on disk whose doubt was settled, or is like one in the result. A starved night has hundreds.
-DOUBTED_MAX = 100
+#: So many further periods with a doubt stay on disk, and as many with an exempt overlap. A night can have hundreds.
+KEPT_MAX = 100
 
 
 class SearchLog:
@@ -40,7 +42,7 @@ class SearchLog:
         self.effort = Effort()
         #: The directories of the periods that were undecided until a repeat settled that.
         self.settled: list[str] = []
-        self._doubted = 0
+        self._doubted = self._exempted = 0
         self._shown: Counter[Hashable] = Counter()
         self._first_diagnoses: dict[Cause, str] = {}
 
@@ -71,9 +73,13 @@ class SearchLog:
             self._discard(attempt)
 
     def _discard(self, attempt: Attempt) -> None:
-        """Delete a period that does not enter the result, unless it is the evidence of a doubt."""
-        self._doubted += bool(attempt.doubts)
-        if not attempt.doubts or self._doubted > DOUBTED_MAX:
+        """Delete a period that does not enter the result, unless it is the evidence of a doubt or an exemption."""
+        is_exempt = any(is_safety(claim) and not LIMITS[one.limit].usual for claim, one in attempt.excused)
+        if attempt.doubts and self._doubted < KEPT_MAX:
+            self._doubted += 1
+        elif is_exempt and self._exempted < KEPT_MAX:
+            self._exempted += 1
+        else:
             _delete(attempt)
 
     def _is_news(self, attempt: Attempt) -> bool:

@@ -92,6 +92,7 @@ def search(
     load=LOAD,
     first_token=lambda number: 1 + 1000 * number,
     start=None,
+    lease="ends",
     **spec,
 ):
     """Return the result of a search, and the names of its periods."""
@@ -106,7 +107,7 @@ def search(
         mock.patch.object(periods, "usable_kinds", return_value=KINDS),
     ):
         test = LockTestSpec(search=SearchSpec(**{"periods": 8, **spec}))
-        scenario = replace(for_test(adapter(), test), seed=seed)
+        scenario = replace(for_test(adapter(lease=lease), test), seed=seed)
         lock, test_state = subject_of(scenario), LockTestState()
         executor = Executor(lock.promises, story, load, first_token)
         vars(executor.load).update(room(executor.periods) if room else {})

@@ -8,6 +8,7 @@ import pytest
 
 from cluster.errors import PlaceError
 from fencepost.locktest import seeded_runs
+from fencepost.locktest.periods import search_log
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import read
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
@@ -39,6 +40,16 @@ def test_a_period_is_kept_for_each_kind_of_fault():
     result, names = search(lambda number, kinds: had.update({number: kinds}))
     kept = {kind for run in result.runs for kind in had[names.index(run.name)]}
     assert kept == set(result.search.faults)
+
+
+@pytest.mark.parametrize("room", [1, 100])
+def test_periods_with_an_exempt_overlap_stay_on_disk_up_to_a_limit(monkeypatch, room):
+    monkeypatch.setattr(search_log, "KEPT_MAX", room)
+    held, overlap = f"1 acquire k1 {stories.TERMS}\n1 ok\n", f"{stories.turn(2, 'k1')}1 release k1\n1 ok\n"
+    story = Story(before=held, after=overlap, during_s=100)
+    result, _ = search(lambda _, kinds: kinds and story, lease="renewed", kinds=("kill",), periods=4)
+    assert (result.failures, bool(result.limits)) == ([], True)
+    assert len(list(Path(result.folder).glob("cases/*"))) == len(result.runs) + min(room, 3)
 
 
 def test_clusters_end_until_the_machine_carries_the_others():
