@@ -78,6 +78,21 @@ def test_a_key_whose_acquire_certainly_failed_must_be_free_unless_its_node_crash
     assert load.has_suspect == suspect
 
 
+def test_a_grant_that_is_lost_only_on_a_key_with_a_past_gets_a_second_holder():
+    service, writers = LockService(0), range(SPEC.clients // 3, SPEC.clients)
+    uses = Counter()
+
+    def respond(call, now):
+        latency, outcome = service(call, now)
+        if (call.op.f, outcome.type) == ("acquire", "ok") and call.op.thread in writers:
+            uses[call.op.key] += 1
+            if uses[call.op.key] == 2:
+                del service._held[call.op.key]
+        return (latency, outcome) if call.op.f == "acquire" else (latency, Outcome("ok"))
+
+    assert checker.check(checker.History.of(Walked().history(respond)), ["mutual-exclusion"]).violated
+
+
 def test_each_probe_makes_every_kind_of_call():
     service, answers = LockService(0), {"renew": (MS, Outcome("ok")), "lost": (MS, Outcome("info", error="timeout"))}
     load = Walked(replace(SPEC, asks=("renew", "lost")))

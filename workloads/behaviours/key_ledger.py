@@ -17,6 +17,8 @@ from dataclasses import dataclass
 HELD_RESTS, FREE_RESTS = (0, 1, 2), (1, 1, 2, 3)
 #: Each question about a free key is two writes, and many writes would bring on a snapshot.
 FREE_MAX = 48
+#: How many other released keys are remembered for a second use.
+USED_MAX = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +41,7 @@ class KeyLedger:
         self._free: dict[str, _Free] = {}
         #: The nodes that served in the previous epoch, and have not been away since.
         self._served: set[str] = set()
+        self._used: list[str] = []
         #: The keys that a call without an answer may have taken.
         self.unknown: set[str] = set()
 
@@ -52,6 +55,17 @@ class KeyLedger:
             self._free[key] = _Free(self._epoch + (1 if failed_at else self._draws.choice(FREE_RESTS)), failed_at)
         if len(self._free) > FREE_MAX:
             del self._free[next(iter(self._free))]
+
+    def note_used(self, key: str) -> None:
+        """Remember a released key that no question is planned for."""
+        if len(self._used) == USED_MAX:
+            del self._used[self._draws.randrange(USED_MAX)]
+        self._used.append(key)
+
+    def take_used(self) -> str | None:
+        """Return the oldest such key. A replica may treat a key that it knows differently from a new one."""
+        key = self._used.pop(0) if len(self._used) > USED_MAX // 2 else None
+        return None if key in self.unknown else key
 
     def note_unknown(self, key: str) -> None:
         self.unknown.add(key)

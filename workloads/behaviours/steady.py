@@ -3,7 +3,7 @@
 With a fixed set of keys, each call of unknown outcome may block one for a lease, until nearly all acquires are refused.
 So here a key is dropped at its first error. The clients have two roles:
 
-- *Writers* take a fresh key in each turn, and release it after their next grant. A failover is likeliest to lose the
+- *Writers* take a free key in each turn, and release it after their next grant. A failover is likeliest to lose the
   last grants before it, and a returning node the first ones after it. So the writers keep those on both sides of each
   silence of their node, for `hold` or until newer ones need the room. They renew and check them.
 - *Rivals* contend for `keys` keys. If `hold` outlasts the lease, they also play `lease_scripts`.
@@ -201,7 +201,7 @@ class Steady:
 
     def _turn(self, client: Client) -> Request:
         if not client.is_rival:
-            return Request(next(self._fresh), on_grant=partial(self._written, client))
+            return Request(self._writers_key(client), on_grant=partial(self._written, client))
         if client.is_failing or client.node is None or client.node in self._away:
             return Request(next(self._fresh))
         if self._draws.random() < 0.3 and not self._is_walked and (keys := self.ledger.held()):
@@ -210,6 +210,12 @@ class Steady:
             return self._scripts.start(next(self._fresh))
         wait_ms = self._draws.choice((0, self._spec.wait_ms))
         return Request(self._draws.choice(self._contended), wait_ms, on_grant=self._hold_briefly)
+
+    def _writers_key(self, client: Client) -> str:
+        """Return a fresh key, or half of the time a used one. Only fresh keys show an outage, and never block."""
+        may_reuse = self._is_walked and not client.is_failing and 0 in self._read_back.limited_ms
+        used = self.ledger.take_used() if may_reuse and self._draws.random() < 0.5 else None
+        return used or next(self._fresh)
 
     def _acquire(self, client: Client, request: Request) -> Op:
         client.request = request
@@ -372,6 +378,8 @@ class Steady:
         if event.type == "ok" and hold.is_tracked:
             self.ledger.note_free(hold.key)
         elif event.type == "ok" and not client.is_rival:
+            if self._last_released is not None:
+                self.ledger.note_used(self._last_released)
             self._last_released = hold.key
 
     # Holding
