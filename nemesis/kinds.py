@@ -130,8 +130,8 @@ RANDOM = "random"
 #: The `pace` of a random fault that `nemesis.walk` runs.
 CLUSTER_PACE = "cluster"
 #: Its values of `steps`, which `nemesis.walk.decks` defines.
-STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes"
-MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES = STEPS
+STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "rotations"
+MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS = STEPS
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 HOLDS = (HOLD_REQUEST, HOLD_REPLY)
@@ -505,7 +505,8 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     Form.CHOICE,
                     choices=STEPS,
                     about="with `pace: cluster`: by default, each node goes before the last one returns (`mixed`). "
-                    "`leaders` aims only at those, and `relays` also waits for every failover. The cluster recovers "
+                    "`leaders` aims only at those, and `relays` also waits for every failover. `rotations` are "
+                    "short relays of any node, with few writes and no further restarts. The cluster recovers "
                     "between faults of `single` nodes, of `all`, `crashes` of one or all, and whole `failovers`",
                 ),
             },

@@ -12,10 +12,11 @@ from nemesis.partition_shapes import majority
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 from nemesis.walk import moves
+from nemesis.walk.decks import Decks
 from nemesis.walk.load import Load
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
-from nemesis.walk.walk import BRIEF_S, BURST_RATES, PAUSE_S
+from nemesis.walk.walk import BRIEF_S, PAUSE_S
 
 KINDS = (kinds.KILL, kinds.PAUSE, kinds.PARTITION, kinds.CLOCK)
 
@@ -65,7 +66,7 @@ class TimerWalk:
         if serving := self._watch.serving_nodes(since, ()):
             self._load.read_back(serving)
             await self._watch.until(lambda: not self._load.is_reading, BRIEF_S)
-        self._load.burst(self._draws.choice(BURST_RATES))
+        self._load.burst(self._draws.choice(Decks().bursts))
         await asyncio.sleep(self._draws.uniform(0, PAUSE_S))
 
     def _draw(self) -> FaultSpec:

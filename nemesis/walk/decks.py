@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TypeVar
 
-from nemesis.kinds import ALL_NODES, CRASHES, FAILOVERS, LEADERS, MIXED, RELAYS, SINGLE
+from nemesis.kinds import ALL_NODES, CRASHES, FAILOVERS, LEADERS, MIXED, RELAYS, ROTATIONS, SINGLE
 
 Card = TypeVar("Card")
 
@@ -42,12 +43,14 @@ class Decks:
     #: How many of the remaining nodes restart, so that they meet the returning one with only what they have stored.
     restarts: Sequence[int] = (0, 0, 0, 1, EVERY)
     ends: Sequence[End] = (*[End.FEW_WRITES] * 3, End.MANY_WRITES, End.EARLY, End.EARLY)
-    #: Whether a node returns only after the next has gone.
-    chained: bool = True
+    #: The calls a second around a change.
+    bursts: Sequence[int] = (15, 60, 400)
+    #: After so many epochs, the cluster recovers. Until then, a node returns only after the next has gone.
+    chain: float = math.inf
 
 
 def _apart(*aims: Aim, ends: Sequence[End] = (End.FEW_WRITES, End.EARLY)) -> Decks:
-    return Decks(aims, (ISOLATED,), (0,), ends, chained=False)
+    return Decks(aims, (ISOLATED,), (0,), ends, chain=1)
 
 
 #: By the `steps` of a scenario.
@@ -55,6 +58,9 @@ DECKS: Mapping[str, Decks] = {
     MIXED: Decks(),
     LEADERS: Decks(aims=(Aim.LEADER,)),
     RELAYS: Decks(aims=(Aim.LEADER,), shapes=(ISOLATED,), ends=(End.FEW_WRITES,)),
+    # Absent nodes miss so little that they catch up from a log, and no restart discards what they then have in memory.
+    # The chain is short because a node that got a snapshot has no log to offer, so one snapshot leads to the next.
+    ROTATIONS: Decks((Aim.LEADER, Aim.OTHER), (ISOLATED,), (0,), (End.FEW_WRITES,), bursts=(15,), chain=5),
     SINGLE: _apart(Aim.LEADER, Aim.OTHER),
     ALL_NODES: _apart(Aim.ALL),
     # Nodes restart in parallel, so a crash of all gives a bug in recovery several chances at once.

@@ -41,8 +41,8 @@ from nemesis.walk.service_watch import ServiceWatch
 PAUSE_S = 0.3
 #: How long a fault lasts under which a correct cluster need not serve.
 BRIEF_S = 4.0
-#: The calls a second around a change, while nodes return, and at most.
-BURST_RATES, LOW_RATE, FULL_RATE = (15, 60, 400), 12, 5000
+#: The calls a second while nodes return, and at most.
+LOW_RATE, FULL_RATE = 12, 5000
 #: The grants after which an absent node may need a snapshot.
 MANY_GRANTS = 130
 #: A slow disk takes no second fault, and a kill there would lose even the unsynced files of the node's set-up.
@@ -79,11 +79,13 @@ class Walk:
         decks = DECKS[steps]
         self._aims, self._shapes = dealt(decks.aims, draws), dealt(decks.shapes, draws)
         self._restarts, self._ends = dealt(decks.restarts, draws), dealt(decks.ends, draws)
-        self._bursts = dealt(BURST_RATES, draws)
+        self._bursts = dealt(decks.bursts, draws)
         self._away_max = minority(len(terrain.nodes))
         #: Which of the absent nodes returns. Peers back off for as long as one is away, so none may stay by chance.
         self._returns = dealt(range(self._away_max), draws)
-        self._chains = decks.chained and terrain.quorum != "shrinks" and self._away_max > 0
+        self._chains = decks.chain > 1 and terrain.quorum != "shrinks" and self._away_max > 0
+        #: Whether each epoch continues a chain.
+        self._links = (self._chains and epoch % decks.chain > 0 for epoch in itertools.count())
         #: The nodes, starting with the one that has gone longest without a fault.
         self._queue = draws.sample(terrain.nodes, len(terrain.nodes))
         #: The faults that keep nodes away, and the plan and the start of every active fault, by its ID.
@@ -138,7 +140,7 @@ class Walk:
         aim = next(self._aims)
         shape = next(self._shapes) if kind == kinds.PARTITION and self._away_max else ISOLATED
         is_outage = kind is not None and MOVES[kind].part is Part.OUTAGE
-        if not await self._prepare(shape, chained=self._chains and is_outage and shape != BRIDGE):
+        if not await self._prepare(shape, chained=next(self._links) and is_outage and shape != BRIDGE):
             return False
         await self._start_background()
         node = self._victim(aim if shape == ISOLATED else Aim.LEADER)

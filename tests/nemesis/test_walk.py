@@ -200,6 +200,12 @@ def test_one_of_five_nodes_may_stay_away_for_several_epochs():
     assert any(len(set().union(*groups[start : start + 4])) == 4 for start in range(len(groups) - 4))
 
 
+def test_rotations_are_short_chains_without_further_restarts():
+    strikes = Cluster(5).walked(seconds=70, steps="rotations").strikes
+    assert {len(hit) for hit, _ in strikes} == {1}
+    assert [len(out) for _, out in strikes[:15]] == [0, 1, 2, 2, 2] * 3
+
+
 def test_none_of_five_nodes_stays_away_for_more_than_four_epochs():
     away = [out for _, out in Cluster(5).walked(("partition",), seconds=600, steps="relays").strikes]
     assert len(away) > 100

@@ -19,7 +19,7 @@ from nemesis.walk.walk import FULL_RATE, LOW_RATE
 class Mode:
     """A period has all of the `main` kinds of fault, and so many of the `extras`. `steps` names its walk's decks.
 
-    It lasts for `seconds`, or for so many `failovers` if those take longer.
+    It lasts for `seconds`, or for so many `failovers` if those take longer. It is skipped below `nodes_min` nodes.
     """
 
     steps: str
@@ -30,6 +30,7 @@ class Mode:
     failovers: int = 0
     rate: float = LOW_RATE
     brief_lease: bool = False
+    nodes_min: int = 1
 
     def draw_kinds(self, usable: Sequence[str], draws: random.Random, tried: Collection[str] = ()) -> tuple[str, ...]:
         """Return the kinds of fault of one period. Extras that have not been `tried` come first."""
@@ -51,6 +52,11 @@ EPOCHS = Mode(
     count=2,
     failovers=16,
 )
+#: A real cluster manages few epochs, and mixed ones seldom give the same sort several times in a row. So these two
+#: modes have one sort each. Here a deposed leader returns to a node that may have restarted, and to no other.
+RELAYS = Mode(kinds.RELAYS, 60, _OUTAGES, failovers=8)
+#: With two nodes away, one may return under a leader that has itself caught up meanwhile. Kills cause no TCP backoff.
+ROTATIONS = Mode(kinds.ROTATIONS, 70, (kinds.KILL,), failovers=16, nodes_min=5)
 #: No election restarts the leases or empties the queues.
 LEASES = Mode(kinds.SINGLE, 15, (kinds.CLIENT_KILL, kinds.CLIENT_PAUSE), brief_lease=True)
 RENEWALS = Mode(kinds.RELAYS, 20, _OUTAGES, brief_lease=True)
@@ -58,5 +64,5 @@ _OTHERS = tuple(kind for kind in MOVES if kind not in (*EPOCHS.main, *LEASES.mai
 HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, count=4, rate=50)
 
 #: The *lap* of a plain cluster, and that of a slower one with faulty disks and links.
-PLAIN_LAP = CRASHES, EPOCHS, LEASES
+PLAIN_LAP = ROTATIONS, CRASHES, ROTATIONS, RELAYS, LEASES
 EQUIPPED_LAP = EPOCHS, EPOCHS, HINDRANCES, RENEWALS, CRASHES, EPOCHS, HINDRANCES

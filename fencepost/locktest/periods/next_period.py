@@ -117,8 +117,11 @@ class Chooser:
             return self._suspect
         if outages(cluster.kinds) and not self.measurements.has_failover:
             return modes.FAILOVERS
-        self._turns[cluster.lap] += 1
-        return cluster.lap[(self._turns[cluster.lap] - 1) % len(cluster.lap)]
+        while True:
+            mode = cluster.lap[self._turns[cluster.lap] % len(cluster.lap)]
+            self._turns[cluster.lap] += 1
+            if mode.nodes_min <= len(self._plan.nodes):
+                return mode
 
     def demand(self, cluster: Cluster, number: int) -> Period | None:
         """Return the period that demands the keys abandoned up to period `number`; None if none are due."""

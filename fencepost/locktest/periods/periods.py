@@ -164,7 +164,8 @@ def alone(plan: Plan, seed: int) -> Scenario:
     """Return a period for a cluster of its own. Few such runs fit into a search, so each first crashes all nodes."""
     draws = random.Random(f"{seed}/period")
     usable = usable_kinds(plan)
-    mode = replace(draws.choice(modes.PLAIN_LAP + modes.EQUIPPED_LAP), seconds=modes.CRASHES.seconds)
+    fitting = [mode for mode in modes.PLAIN_LAP + modes.EQUIPPED_LAP if mode.nodes_min <= len(plan.nodes)]
+    mode = replace(draws.choice(fitting), seconds=modes.CRASHES.seconds)
     period = draw(plan, mode.draw_kinds(usable, draws), draws, Bounds(), mode)
     period = replace(period, workload=replace(period.workload, overrun=0.0))  # no later period demands its keys
     crash = power_spec(plan.nodes) if seed % 2 and kinds.POWER_CUT in usable else FaultSpec(kinds.KILL, plan.nodes)
