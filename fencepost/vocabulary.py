@@ -114,11 +114,17 @@ def plain(text: str) -> str:
     text = re.sub(r"\b(EVAL|EVALSHA) [0-9a-f]{4}\b", r"\1", text)
     key = r"(?:\block )?(?<![\w/'-])c\d+-k(\d+)(?![\w'-]|\.\w)"
     text = re.sub(key, lambda found: "the lock" if found[1] == "1" else f"lock {found[1]}", text)
+    text = with_adapter_names(text)
     text = re.sub(r"^[Kk]ey 'c\d+-k\d+': (.)", lambda found: found[1].upper(), text)
     text = text.replace("its grant was still in force", "it should have").replace(
         "client held it, but", "client held the lock, but"
     )
     return re.sub(r"no acquire succeeded from (\d+\.\d+) s to (\d+\.\d+) s", _failed_acquires, text)
+
+
+def with_adapter_names(text: str) -> str:
+    """Return a stored message with the adapter's name for the call that a history records as "lost"."""
+    return re.sub(r"\b[Ll]ost(?= (failed|hung) (although|from) )|(?<= in )lost$", "`held` check", text)
 
 
 def _failed_acquires(found: re.Match[str]) -> str:

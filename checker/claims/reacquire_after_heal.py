@@ -175,7 +175,9 @@ class _Key:
             if len(certain) < FAILURES_MIN or len(self._by_client(certain)) == len(certain):
                 continue
             first, last = part[0], certain[-1]
-            headline = f"every {last.f} failed {_period(first, last)} although no fault was active: {last.error}"
+            # Other clients may have been served meanwhile.
+            what = f"{last.f} of {self._narrator.who(last)}" if len(self._by_client(part)) == 1 else last.f
+            headline = f"every {what} failed {_period(first, last)} although no fault was active: {last.error}"
             roles = [(first, "the first failure"), (last, f"the last of {len(part):,} failures")]
             # Clients retry, so their own stalls do not explain failures.
             start, end = first.invoke.time, last.last_time

@@ -62,7 +62,8 @@ def _late_recovery(finding: Finding, failure: Operation, history: History, exemp
         return finding
     seconds = (served.last_time - healed) / NANOSECONDS
     line = f"assumptions: {{recovery: {math.ceil(RECOVERY_MARGIN * seconds / 10) * 10}s}}"
-    return _with(finding, RECOVERY, f"service resumed only {seconds:.0f} s after healing", line, "a scenario file")
+    measured = f"service resumed for client {impacts.client(failure)} only {seconds:.0f} s after healing"
+    return _with(finding, RECOVERY, measured, line, "a scenario file")
 
 
 def _late_expiry(

@@ -33,7 +33,7 @@ WIDTH = 100
 #: The columns that a number and a label leave to a line of a log.
 LOG_WIDTH = WIDTH - 11
 #: The labels of the rows that are code or commands, and so are never wrapped.
-VERBATIM = ("", "Before", "Logs", "Docs", "Calls", "Report", "Bisect", "Replay")
+VERBATIM = ("", "Before", "Logs", "Rerun", "Docs", "Calls", "Report", "Bisect", "Replay")
 #: The lines of `Where` beside the place and its code, in a summary without `-v`.
 CALLERS_MAX = 3
 _THROUGH, _CALLED_FROM = "through ", "called from "

@@ -41,6 +41,8 @@ def added(
     if diagnosis is None and (entry.where or entry.cause or cluster.size < 2 or not cluster.story_faults):
         return entry
     moments = [fact.time for fact in found if fact.time / NANOSECONDS <= cluster.shown_s]
+    if moments:  # the facts of an outage have the time of its start
+        moments.append(round(cluster.shown_s * NANOSECONDS))
     own = (
         node_logs.only_of(run, diagnosis.node, moments, node_logs.CHARACTERS_MAX)
         if diagnosis and diagnosis.node

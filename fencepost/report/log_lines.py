@@ -66,11 +66,6 @@ def gravity(text: str) -> int:
     return bool(_WARNING.search(text)) + bool(_ERROR.search(text))
 
 
-def reports_harm(text: str) -> bool:
-    """Return whether a line is a warning, an error, or about discarded state."""
-    return bool(gravity(text) or _OF_LOST_STATE.search(kind(text)))
-
-
 def untimed(text: str) -> str:
     """Return a line without the date and time at its start."""
     return _LEADING_TIME.sub("", text)

@@ -117,29 +117,27 @@ def around(folder: RunFolder, moments: Sequence[int], faults: Sequence[tuple[int
 
 
 def telling(folder: RunFolder, moments: Sequence[int], width: int) -> list[str]:
-    """Return, for a few nodes, the line around `moments` that says most. A node with only routine lines has none."""
-    ranked: list[tuple[float, str, int, str]] = []
+    """Return, for a few nodes, the line up to the last of `moments` that says most.
+
+    Being rare is not enough here: so is each line of a node's start.
+    """
+    ranked: list[tuple[float, str, Entry]] = []
     for node, file in files(folder).items() if moments else ():
         with contextlib.suppress(OSError):
             ranking = _Ranking(moments)
-            entries = _entries(ranking.read(file) if file == folder.timed_log(node) else ())
-            # A node may notice harm late, but a later election or restart has no part in it.
-            until = max(moments) + STAMP_LAG_NS
-            entries = (
-                one for one in entries if (one.time or 0) <= until or one.trace or log_lines.reports_harm(one.text)
-            )
-            ranked += ((ranking.cost(one), node, one.time or 0, one.text) for one in entries if ranking.is_notable(one))
-    chosen: dict[str, tuple[int, str]] = {}
+            entries = filter(ranking.is_notable, _entries(ranking.read(file) if file == folder.timed_log(node) else ()))
+            ranked += ((ranking.cost(one), node, one) for one in entries if one.trace or log_lines.weight(one.text))
+    chosen: dict[str, Entry] = {}
     kinds = set()
-    for _, node, time, text in sorted(ranked):
-        if len(chosen) < TELLING_MAX and node not in chosen and log_lines.kind(text) not in kinds:
-            kinds.add(log_lines.kind(text))
-            chosen[node] = time, log_lines.shortened(f"{node}  {log_lines.untimed(text)}", width)
-    return [text for _, text in sorted(chosen.values())]
+    for _, node, entry in sorted(ranked, key=lambda item: item[:2]):
+        if len(chosen) < TELLING_MAX and node not in chosen and log_lines.kind(entry.text) not in kinds:
+            kinds.add(log_lines.kind(entry.text))
+            chosen[node] = entry
+    return _quoted(chosen.items(), width)
 
 
 def only_of(folder: RunFolder, node: str, moments: Sequence[int], width: int) -> list[str]:
-    """Return a few lines of a node around `moments`, of kinds that no other node logged. The gravest are chosen."""
+    """Return a node's gravest lines up to the last of `moments`, of kinds that no other node logged."""
     own: list[Entry] = []
     ranking, others = _Ranking(moments), _Ranking(moments)
     for name, file in files(folder).items() if moments else ():
@@ -154,8 +152,13 @@ def only_of(folder: RunFolder, node: str, moments: Sequence[int], width: int) ->
     for entry in sorted(own, key=lambda entry: (-log_lines.gravity(entry.text), ranking.cost(entry))):
         if not others.has_seen(entry):
             kinds.setdefault(log_lines.kind(entry.text), entry)
-    chosen = sorted(list(kinds.values())[:TELLING_MAX], key=lambda entry: entry.time or 0)
-    return [log_lines.shortened(f"{node}  {log_lines.untimed(entry.text)}", width) for entry in chosen]
+    return _quoted([(node, entry) for entry in kinds.values()][:TELLING_MAX], width)
+
+
+def _quoted(entries: Iterable[tuple[str, Entry]], width: int) -> list[str]:
+    """Return entries with their nodes in time order. The history's time replaces that of the node's own clock."""
+    lines = sorted((entry.time or 0, node, log_lines.untimed(entry.text)) for node, entry in entries)
+    return [log_lines.shortened(f"{time / 1e9:.3f} s  {node}  {text}", width) for time, node, text in lines]
 
 
 def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
@@ -240,6 +243,9 @@ class _Ranking:
         return log_lines.kind(entry.text) in self._counts
 
     def is_notable(self, entry: Entry) -> bool:
+        """Return whether a bug's entry may quote a line. One from after the violation would read as its cause."""
+        if entry.time is None or not 0 <= entry.time <= max(self._moments) + STAMP_LAG_NS:
+            return False
         if entry.text.endswith(_TRACEBACK):  # the period ends before its exception
             return False
         if entry.text.startswith(log_limits.NOTICE):

@@ -330,6 +330,9 @@ def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant],
         if name == "release" and _outcome(call) in (KILLED, DIED):  # so a history records a holder's death
             yield Row(call.invoke.time, lane, "has died without a release")
             continue
+        if call.completion is not None and call.completion.index == call.invoke.index:
+            yield Row(call.invoke.time, lane, "is told that it has lost the lock")
+            continue
         yield Row(call.invoke.time, lane, f"calls {name}")
         if call.completion is not None:
             text = f"{name}: {_outcome(call)}"

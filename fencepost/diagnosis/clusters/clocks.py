@@ -34,7 +34,10 @@ def lease_ended_early(incident: Incident) -> Diagnosis | None:
         )
     if faults == shifts and _follows_clock(incident, grant, wrong):
         return replace(
-            found, cause="the lease followed a node's wall clock, whose shift was the only fault", fix=FIX, docs=DOCS
+            found,
+            cause="the lease followed a node's wall clock, whose shift was the nodes' only fault",
+            fix=FIX,
+            docs=DOCS,
         )
     return found
 

@@ -44,9 +44,13 @@ class Incident:
 
     `write` is a confirmed grant or release, and `wrong` the first answer that contradicts it. Both are None if the
     violation is of another kind. `needs_its_faults` is true if an experiment has shown that of every fault in the run.
+    A `used_cluster` may have had faults before this history began.
     """
 
-    def __init__(self, finding: Finding, cluster: Cluster, *, needs_its_faults: bool = False) -> None:
+    def __init__(
+        self, finding: Finding, cluster: Cluster, *, needs_its_faults: bool = False, used_cluster: bool = False
+    ) -> None:
+        self.used_cluster = used_cluster
         self.needs_its_faults = needs_its_faults
         self.finding = finding
         self.cluster = cluster
@@ -125,16 +129,6 @@ class Incident:
             return []
         own = calls_by_grant(self.cluster.history.by_key[grant.key], ("renew",)).get(grant.index, ())
         return [call for call in own if call.outcome == "ok" and call.end < wrong.end and _covers(call, wrong)]
-
-    @cached_property
-    def outlived_failover(self) -> bool:
-        """Whether the cluster still had the grant after its last election or restart before the wrong answer."""
-        assert self.write is not None
-        assert self.wrong is not None
-        cluster, period = self.cluster, (self.write.index, self.wrong.end)
-        changes = [leader.index for leader in cluster.elections(*period)]
-        changes += (fault.start for fault in cluster.between(*period) if restarts(fault))
-        return bool(changes) and max(changes) < self.last_right
 
     @cached_property
     def may_have_expired(self) -> bool:

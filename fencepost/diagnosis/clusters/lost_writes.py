@@ -126,14 +126,20 @@ def lost(incident: Incident, write: Operation) -> Diagnosis:
         f"{cluster.named(node)} confirmed {what}, and the cluster" if node else f"the cluster confirmed {what}, and"
     )
     assert incident.wrong is not None
-    ending = "ended it early" if incident.outlived_failover or incident.lost_renewals else "forgot it"
-    if incident.reuses_token and not incident.was_held:  # a node that miscounts has forgotten no grant
-        ending = "granted its token again"
-    elif is_grant(write) and not incident.reuses_token and not _has_lease(incident):
-        # Its session may have been ended, or a client may have deleted or ignored the grant.
-        ending = "granted it again" if is_grant(incident.wrong) else "then denied it"
     calls = write.index, incident.wrong.index
+    ending = _contradiction(incident, write, incident.wrong)
     return Diagnosis(f"lost {_noun(write)}", f"{summary} {ending}", origin=write.index, calls=calls)
+
+
+def _contradiction(incident: Incident, write: Operation, wrong: Operation) -> str:
+    """Return what the cluster answered. That does not show whether a lock was forgotten, ended, or overwritten."""
+    if not is_grant(write):
+        return "still refused the lock"
+    if not is_grant(wrong):
+        return "then denied it"
+    if incident.was_held:
+        return f"also granted it to {wording.client(wrong, incident.cluster)}"
+    return "granted its token again" if incident.reuses_token else f"then granted token {wrong.token}"
 
 
 def _vanished(incident: Incident, write: Operation, wrong: Operation) -> bool:
@@ -206,7 +212,7 @@ def _may_have_diverged(incident: Incident) -> bool:
         return True
     if write.token is None:
         return False
-    had_faults = any((fault.healing or OPEN) < write.index for fault in cluster.story_faults)
+    had_faults = incident.used_cluster or any((fault.healing or OPEN) < write.index for fault in cluster.story_faults)
     if cluster.promises is not None and cluster.promises.tokens == "per-key":
         # A counter that an earlier restart or snapshot has reset repeats tokens, but frees no lock.
         return had_faults and is_grant(write) and not incident.was_held
@@ -231,11 +237,14 @@ def _fix_after_failure(incident: Incident, write: Operation, wrong: Operation) -
 
 def _successor(incident: Incident, node: str | None) -> str | None:
     """Return the leader that had replaced `node` by the wrong answer, if one had."""
+    assert incident.write is not None
     assert incident.wrong is not None
     cluster = incident.cluster
     successor = cluster.server(incident.wrong) or cluster.leader_at(incident.wrong.end)
-    has_led = any(leader.node == successor for leader in cluster.timeline.leaders)
-    return successor if has_led and node not in (None, successor) else None
+    # A deposed leader that still answers has not taken over.
+    own = (one.index for one in cluster.timeline.leaders if one.node == node and one.index < incident.write.end)
+    elected = [leader.node for leader in cluster.elections(min(own, default=0), incident.wrong.end)]
+    return successor if successor in elected and node not in (None, successor) else None
 
 
 def _took_over(successor: str | None, cluster: Cluster) -> str:

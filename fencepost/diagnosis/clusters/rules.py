@@ -61,9 +61,17 @@ RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
 
 
 def diagnose(
-    finding: Finding, history: History, promises: Promises | None = None, experiment: Experiment | None = None
+    finding: Finding,
+    history: History,
+    promises: Promises | None = None,
+    experiment: Experiment | None = None,
+    *,
+    used_cluster: bool = False,
 ) -> Diagnosis | None:
-    """Return what led to a violation, or None if no rule fits. Without `promises`, clients keep their nodes."""
+    """Return what led to a violation, or None if no rule fits. Without `promises`, clients keep their nodes.
+
+    A `used_cluster` may have had faults before this history began, as in the earlier periods of a search.
+    """
     cluster = Cluster.at(finding, history, promises)
     if finding.claim == log_messages.CLAIM:
         return logged_errors.describe(finding, cluster)
@@ -72,7 +80,7 @@ def diagnose(
     if not cluster.faults:  # a lease can end late without any
         return outages.late(Incident(finding, cluster))
     experiment = experiment or Experiment()
-    incident = Incident(finding, cluster, needs_its_faults=experiment.covers(cluster.faults))
+    incident = Incident(finding, cluster, needs_its_faults=experiment.covers(cluster.faults), used_cluster=used_cluster)
     found = next(filter(None, (rule(incident) for rule in RULES)), None)
     if found is None or not incident.needs_its_faults:
         return found

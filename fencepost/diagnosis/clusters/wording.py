@@ -166,7 +166,8 @@ def noun(f: str) -> str:
 def election(leader: Leader, cluster: Cluster) -> str:
     if cluster.may_be_stale(leader):
         return f"{cluster.named(leader.node)} claims to lead"
-    return f"{cluster.named(leader.node)} is elected{leader.in_term}"
+    # The monitor polls, and a fault can hold it up, so the election itself has no known time.
+    return f"{cluster.named(leader.node)} leads by now{leader.in_term}"
 
 
 def ending(fault: Fault, cluster: Cluster) -> str:

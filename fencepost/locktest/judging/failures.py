@@ -28,6 +28,7 @@ from fencepost.locktest.judging import confirmation, failure_marks, root_causes,
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.results.result import BASICS, Failure
+from nemesis.kinds import RANDOM
 from workloads.script_thread_mapping import STEP
 
 
@@ -100,7 +101,7 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
     )
     failure, telling_line = _diagnosed(failure, blame, traces, root)
     marks = failure_marks.of_cause(cause, failure, blame, [example, *runs], telling=telling_line is not None)
-    diagnosis = _of_cluster(failure, attempt, blame)
+    diagnosis = _of_cluster(failure, attempt, blame, used_cluster=bool(example.earlier) or cause.fault == RANDOM)
     if cause.fault and cause.safety and not mistakes.blames_client(failure.mistake):
         marks += failure_marks.of_diagnosis(attempt, finding, diagnosis)
     failure = replace(failure, marks=marks, diagnosis=diagnosis)
@@ -115,11 +116,11 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
     return Found(failure, cause, confirmation.is_confirmed(log, cause), trigger, clues, runs)
 
 
-def _of_cluster(failure: Failure, attempt: Attempt, blame: Blame) -> clusters.Diagnosis | None:
+def _of_cluster(failure: Failure, attempt: Attempt, blame: Blame, *, used_cluster: bool) -> clusters.Diagnosis | None:
     """Return what went wrong in the cluster, unless the client's code is to blame."""
     if failure.source is not None or mistakes.blames_client(failure.mistake):
         return None
-    diagnosis = cluster_diagnosis(attempt, blame.finding)
+    diagnosis = clusters.diagnose(blame.finding, attempt.evidence.history, attempt.promises, used_cluster=used_cluster)
     return facts.stored_in(diagnosis, blame.finding, blame.history, attempt.promises)
 
 
@@ -189,9 +190,12 @@ def _title(cause: Cause, attempt: Attempt, blame: Blame) -> str:
     title = attempt.case.title
     if root_causes.missed_fault(attempt):
         title += " (this fault did not take effect)"
-    if root_causes.is_stray_hang(blame.finding) and attempt.evidence.timeline.faults:
+    # A finding does not cite its late renewal, which may have followed the fault.
+    faults = attempt.evidence.timeline.faults
+    is_later = blame.late_renewal is not None and any(fault.start < blame.late_renewal.end for fault in faults)
+    if root_causes.is_stray_hang(blame.finding) and faults:
         title += " (no fault was active during the call)"
-    elif cause.origin == NO_FAULT:
+    elif cause.origin == NO_FAULT and not is_later:
         if attempt.case.row != NO_FAULT and root_causes.precedes_faults(attempt, blame.finding):
             title += " (before this fault)"
         elif not root_causes.is_faultless(attempt) and blame.short_lease:

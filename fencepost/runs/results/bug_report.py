@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -31,6 +33,7 @@ SCENARIO_LINES_MAX = 40
 MESSAGE_LINES_MAX = 12
 #: The checks whose messages have the nodes' own logs, or a proof that no order of the calls is possible.
 _WITH_REASONING = (replica_digests.CLAIM, linearizable.CLAIM, leases.CLAIM)
+_INDEXES = re.compile(r"\[\d+(-\d+)?]")
 _TO_REPRODUCE = "\n## To reproduce\n"
 
 
@@ -209,6 +212,7 @@ def _lines(
         "Fencepost": f"{recorded.get('fencepost')} on {recorded.get('platform')}",
     }
     yield from (f"- {name}: {escaped(str(value))}" for name, value in facts.items() if value)
+    yield from _promises(folder)
     yield from _how_to_reproduce(folder)
 
 
@@ -218,11 +222,22 @@ def _failed_checks(results: Mapping[str, Any]) -> Iterator[str]:
     for finding in first_violations.in_order(finding for _, finding in explanation.in_reading_order(results)):
         first.setdefault(finding.claim, finding)
     yield "## A violation of each failed check\n"
+    quoted: list[str] = []
     for claim, finding in first.items():
-        lines = f"{claim}: {finding.message}".splitlines()
+        lines = f"{claim}: {vocabulary.with_adapter_names(finding.message)}".splitlines()
         is_whole = claim in _WITH_REASONING or not finding.operations
-        yield from (f"    {escape_controls(line)}" for line in lines[: MESSAGE_LINES_MAX if is_whole else 1])
+        quoted += lines[: MESSAGE_LINES_MAX if is_whole else 1]
+    yield from (f"    {escape_controls(line)}" for line in quoted)
+    if any(map(_INDEXES.search, quoted)):
+        yield "\nA number in brackets is the `index` of an event in `history.jsonl`. A pair is a call and its answer."
     yield ""
+
+
+def _promises(folder: RunFolder) -> Iterator[str]:
+    """Yield the promises that a run was judged by, such as its session timeout, as an adapter declares them."""
+    if (promises := StoredRun(folder).drawing_options.promises) is not None:
+        declared = {name: value for name, value in promises.to_dict().items() if value and name != "declared_by"}
+        yield f"\nThe lock was judged by these promises:\n\n    {json.dumps(declared)}"
 
 
 def _client_version(folder: RunFolder) -> str:

@@ -102,9 +102,16 @@ def with_line(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool = T
             explained = replace(entry, logs=(), **{field: getattr(other, field) for field in _EXPLANATION})
             if other.docs == Mistake(NO_HEARTBEAT, "").page:
                 explained = replace(explained, sentence=other.sentence)
+            if not recorded:
+                explained = explained.shown_with(*bug_entry.labelled("Rerun", _steps_with_requests(other)))
             is_of_rerun = other.seen not in ("", entry.seen)  # the stored history does not show it
             return replace(explained, seen=f"in a traced rerun, {other.seen}") if is_of_rerun else explained
     return entry
+
+
+def _steps_with_requests(entry: BugEntry) -> list[str]:
+    """Return the lines of a rerun's `Seen` that have requests. Its cause rests on them, and the first run has none."""
+    return [step for step, evidence in zip(entry.steps, entry.evidence, strict=True) if evidence.requests]
 
 
 def _clients(entry: BugEntry) -> list[str]:

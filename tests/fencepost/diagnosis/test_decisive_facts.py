@@ -3,12 +3,14 @@
 from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 import checker
 from checker import History, Options, Promises
+from fencepost import vocabulary
 from fencepost.diagnosis import culprit, facts, mistakes, source_lines
 from fencepost.diagnosis.blame import Blame
-from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters import diagnose, wording
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.findings import same_bug
 from fencepost.locktest.results import bug_entries
@@ -39,17 +41,23 @@ def test_a_long_hold_is_folded_and_keeps_its_renewals():
     assert sorted(index for fact in found for index in fact.events) == [one.index for one in run.operations]
 
 
-def test_a_grant_that_the_new_leader_kept_was_not_forgotten():
-    found = diagnosed(*FAILOVER[1:4], call(8.5, 3, "acquire", "fail held"), grant(20, 3))
-    assert found is None or "forgot" not in found.summary
+def test_a_lost_grant_is_named_alike_whether_or_not_a_client_may_have_overwritten_it():
+    kept = *FAILOVER[1:4], call(8.5, 3, "acquire", "fail held"), fault("kill", "n2", 10, 11), grant(20, 3)
+    assert diagnosed(*kept).sentence == diagnosed(*FAILOVER[1:]).sentence
 
 
-def test_a_session_lock_that_a_rival_may_have_taken_over_was_not_forgotten():
-    promises = replace(PINNED, lease="session", session_timeout_s=60, on_disconnect="keeps")
-    run = history(leader(0, "n1"), grant(2, 1), fault("kill", "n1", 5, 9), leader(6, "n2"), grant(7, 2))
-    found = diagnosis_of(finding_of(run, EXCLUSION, promises), run, promises)
-    assert found.name == "lost grant"
-    assert "forgot" not in found.summary
+@pytest.mark.parametrize("used", [False, True])
+def test_a_repeated_token_has_no_cause_if_an_earlier_period_may_have_reset_the_counter(used):
+    promises = replace(PINNED, tokens="per-key")
+    run = history(leader(0, "n1"), grant(5, 1, 7), call(5.02, 1, "release 7", "ok"), *FAILOVER[2:4], grant(9, 3, 7))
+    assert bool(diagnose(finding_of(run, "fencing", promises), run, promises, used_cluster=used).cause) != used
+
+
+def test_an_exception_of_a_check_names_the_adapter_s_method():
+    run = history(grant(1, 1), call(2, 1, "lost", "info timeout"))
+    events = [*run.events[:-1], structs.replace(run.events[-1], error="raised KeyError: 1")]
+    headline = vocabulary.plain(finding_of(events, "errors", PINNED).message).splitlines()[0]
+    assert ("held" in headline, "lost" in headline) == (True, False)
 
 
 @pytest.mark.parametrize(
@@ -98,7 +106,8 @@ def test_a_replica_that_stays_behind_is_one_entry_with_its_own_log(tmp_path):
     assert results.claims["agreement"].verdict is checker.Verdict.UNKNOWN
     bug_report.write(folder, results.to_dict(), recording.events)
     (entry,) = bug_entry.read(tmp_path)
-    assert (entry.claim, entry.covers, entry.logs) == ("asserted", ("available",), ("n1  ERROR no such lease",))
+    assert (entry.claim, entry.covers) == ("asserted", ("available",))
+    assert entry.logs == ("4.100 s  n1  ERROR no such lease",)
 
 
 def test_a_cut_off_leader_s_late_renewal_is_no_mistake_of_the_client():

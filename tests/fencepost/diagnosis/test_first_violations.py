@@ -312,3 +312,11 @@ def test_a_traced_run_lends_its_cause_only_to_a_run_that_could_not_see_one(recor
     entry = bug_entry.BugEntry(EXCLUSION, "two holders", cause=cause)
     traced = replace(entry, where=("lock.py:15 in release sent DEL",), cause="DEL came late", fix="compare the owner")
     assert source_line_rerun.with_line(entry, [traced], recorded=recorded) == (traced if lent else entry)
+
+
+@pytest.mark.parametrize("recorded", [False, True])
+def test_a_run_without_requests_gets_those_of_its_traced_run(recorded):
+    entry = bug_entry.BugEntry(EXCLUSION, "two holders")
+    evidence = bug_entry.Evidence((1,)), bug_entry.Evidence((2,), (5,))
+    traced = replace(entry, where=("DEL in release",), steps=("a fault", "a call [DEL]"), evidence=evidence)
+    assert ("[DEL]" in source_line_rerun.with_line(entry, [traced], recorded=recorded).text()) != recorded

@@ -60,7 +60,7 @@ def test_a_clock_jump_beside_a_kill_is_not_blamed():
 
 
 def test_a_deposed_leader_that_still_claims_to_lead_was_not_elected():
-    elections = [text for _, text in diagnosis_of("backup-b1").seen if "elected" in text]
+    elections = [text for _, text in diagnosis_of("backup-b1").seen if "leads by now" in text]
     assert {text.split()[0] for text in elections} == {"beta"}
 
 

@@ -108,8 +108,8 @@ def test_a_report_parses_a_bounded_part_of_a_long_log_and_finds_its_rare_line(tm
     parsed = []
     monkeypatch.setattr(log_lines, "readable", lambda line: parsed.append(line) or line)
     flood = [(tick / 1000, f"appended {tick}") for tick in range(20_000)]
-    logged(run := RunFolder(tmp_path), "a", sorted([*flood, (8.5, "lost my vote")]))
-    assert node_logs.telling(run, [10 * S], 80) == ["a  lost my vote"]
+    logged(run := RunFolder(tmp_path), "a", sorted([*flood, (8.5, "lost my quorum")]))
+    assert node_logs.telling(run, [10 * S], 80) == ["8.500 s  a  lost my quorum"]
     assert len(parsed) < 300
     [excerpt] = node_logs.around(run, [10 * S], ())
     assert len(excerpt.entries) + excerpt.omitted == 4002

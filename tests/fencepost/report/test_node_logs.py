@@ -227,18 +227,23 @@ def test_a_rare_line_beats_many_kinds_of_routine_that_are_nearer(run):
     logged(run, "b", routine)
     [excerpt, _] = node_logs.around(run, [10 * S, 15 * S], ())
     assert {"I  Dropped an index", "Election succeeded"} <= {log_lines.untimed(entry.text) for entry in excerpt.entries}
-    assert node_logs.telling(run, [10 * S, 15 * S], 80) == ["a  Election succeeded"]
+    assert node_logs.telling(run, [10 * S, 15 * S], 80) == ["12.600 s  a  Election succeeded"]
 
 
 def test_a_repeated_traceback_is_told_by_its_exception_even_if_the_period_ends_within_one(run):
     trace = "Traceback (most recent call last):", '  File "raft.py", line 7, in apply', "AssertionError"
-    logged(
-        run, "n1", [(11.6 + turn / 30 + place / 100, text) for turn in range(13) for place, text in enumerate(trace)]
-    )
-    assert node_logs.telling(run, [10 * S], 80) == ["n1  AssertionError"]
+    logged(run, "n1", [(10 + turn / 30 + place / 100, text) for turn in range(61) for place, text in enumerate(trace)])
+    assert node_logs.telling(run, [10 * S], 80) == ["10.000 s  n1  AssertionError"]
 
 
 @pytest.mark.parametrize("loss", ["deregistering member: c", "Expiring session 0x1", "revoked lease 7"])
 def test_what_a_node_discarded_says_more_than_an_election(run, loss):
     logged(run, "a", [(9.6, f"    2026-01-01T00:00:09.600Z [INFO] {loss}"), (10, "[WARN] starting election")])
-    assert node_logs.telling(run, [10 * S], 80) == [f"a  [INFO] {loss}"]
+    assert node_logs.telling(run, [10 * S], 80) == [f"9.600 s  a  [INFO] {loss}"]
+
+
+def test_an_entry_quotes_no_line_that_is_merely_rare_or_that_follows_its_violation(run):
+    logged(run, "a", [(9, "listening on port 1"), (11, "ERROR rolled back")])
+    assert node_logs.telling(run, [10 * S], 80) == []
+    assert not any("ERROR" in line for line in node_logs.only_of(run, "a", [10 * S], 80))
+    assert len(node_logs.around(run, [10 * S], ())[0].entries) == 2
