@@ -4,10 +4,13 @@ import json
 
 import msgspec
 
+from cluster.libraries.runtime import line_trace
 from fencepost.atomic_files import document
 from fencepost.locktest.results import bug_entries
 from fencepost.report import bug_entry, explanation
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.vocabulary import plain
 from tests.fencepost.diagnosis import fact_check
 
 
@@ -15,18 +18,39 @@ def _lines(path):
     return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
 
 
-def _check(entry, folder, cited):
-    roams = '"connects_to": "any"' in json.dumps(document(folder.record))
+def raw_run(folder, cited):
+    promises = StoredRun(folder).drawing_options.promises
+    traces = (
+        (file.stem, *line[1:3]) for file in folder.path.glob(f"clients/*{line_trace.SUFFIX}") for line in _lines(file)
+    )
+    return fact_check.Run(
+        _lines(folder.history),
+        _lines(folder.wire),
+        cited,
+        promises=promises and promises.to_dict(),
+        logs={file.parent.name: file.read_text() for file in folder.path.glob("nodes/*/timed.log")},
+        traces=[event for event in traces if event[2]],
+        verdicts="\n".join(one.message for _, one in explanation.worst_first(document(folder.results))),
+    )
+
+
+def _cited(finding):
+    late = finding.data.get("late_renewal")
+    return [call.index for call in finding.operations] + [late] * (late is not None)
+
+
+def _check(entry, folder, cited, title=None):
     assert entry.steps or not cited
-    run = fact_check.Run(_lines(folder.history), _lines(folder.wire), cited, roams=roams)
-    fact_check.check(msgspec.to_builtins(entry), run)
+    fact_check.check(msgspec.to_builtins(entry), raw_run(folder, cited), title)
 
 
 def check_test(result, directory):
     for failure in (*result.parts, *result.unconfirmed):
         if failure.folder is not None:
-            entry = bug_entries.entry_of(failure, directory, drawn=False)
-            _check(entry, RunFolder(directory / failure.folder), failure.cited)
+            folder = RunFolder(directory / failure.folder)
+            cited = _cited(bug_entries.violation_of(failure, folder))
+            title = None if failure.title.startswith("under load, ") else plain(failure.title)
+            _check(bug_entries.entry_of(failure, directory), folder, cited, title)
 
 
 def check_run(folder):
@@ -36,4 +60,4 @@ def check_run(folder):
     for entry in entries:
         finding = next(finding for finding in violations if finding.claim == entry.claim)
         violations.remove(finding)
-        _check(entry, folder, [call.index for call in finding.operations])
+        _check(entry, folder, _cited(finding))

@@ -13,6 +13,7 @@ from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
 from fencepost.report import explanation
 from fencepost.runs import runner
 from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
+from tests.sampling import first_quick
 
 NAMES = sorted(path.name.removesuffix(".json.xz") for path in recorded_clusters.RECORDED.iterdir())
 SEEDS = range(40)
@@ -21,9 +22,7 @@ SEEDS = range(40)
 def raw_run(name):
     recording = recorded_clusters.load(name)
     cited = [call.index for call in recording.violation()[0].operations]
-    return fact_check.Run(
-        msgspec.to_builtins(recording.events), (), cited, roams=recording.promises.connects_to == "any"
-    )
+    return fact_check.Run(msgspec.to_builtins(recording.events), (), cited, promises=recording.promises.to_dict())
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -34,21 +33,22 @@ def test_the_entry_of_a_real_cluster_is_true(name, tmp_path):
     fact_check.check(msgspec.to_builtins(entry), run)
     options = Options(promises=recording.promises)
     for step in explanation.explain_finding(entry.claim, recording.violation()[0], recording.events, options).steps:
-        fact_check.check({"seen": step.what + step.more}, run)
+        for server in re.findall(r"^ from ([^,.]+)|and (.+) confirms it", step.more):
+            assert all(map(run.may_have_served, run.nodes_in("".join(server))))
 
 
 @pytest.mark.parametrize(
     ("name", "row", "statement"),
     [
-        ("ra-336", "seen", "Since the first error, no node granted any lock"),
-        ("ra-lost-renewal", "sentence", "old (lock1) confirmed the lock to client 0, and the cluster forgot it"),
-        ("redis-py-3560", "seen", "Client 0 gets k1 from n3, for 3 s."),
-        ("ra-searched-renewal", "when", "under random faults (partition, delay, reset, large-packets)"),
+        ("ra-336", "sentence", "no acquire succeeded for 30.0 s"),
+        ("ra-lost-renewal", "sentence", "old (lock1) confirmed the lock to client 0, and granted its token again"),
+        ("redis-py-3560", "sentence", "n3 confirmed the lock to client 0, and"),
+        ("ra-searched-renewal", "when", "partition of lock2; large-packets of lock3"),
     ],
 )
-def test_it_rejects_the_false_statements_of_0_2_0(name, row, statement):
+def test_it_rejects_the_false_statements_of_0_2_0_in_today_s_words(name, row, statement):
     run = raw_run(name)
-    with pytest.raises(AssertionError):
+    with pytest.raises(AssertionError, match="false statement"):
         fact_check.check({row: statement}, run)
 
 
@@ -63,6 +63,50 @@ def test_it_notices_any_changed_number_and_a_missing_fault(name, tmp_path):
                 fact_check.check(entry | {"steps": (*steps[:place], changed, *steps[place + 1 :])}, run)
     with pytest.raises(AssertionError, match="missing"):
         fact_check.check(entry | {"steps": steps[-1:], "evidence": entry["evidence"][-1:]}, run)
+
+
+def changes(text, run):
+    """Yield a text with each of its numbers changed, with its nodes rotated, and with a further statement."""
+    for number in re.finditer(r"(?<![\w.])\d+(?=[ .,:']|$)", text):
+        yield f"{text[: number.start()]}{int(number[0]) + 30}{text[number.end() :]}"
+    names = sorted(run.names)
+    others = dict(zip(names, [*names[1:], *names[:1]], strict=True))
+    if 0 < len(run.nodes_in(text)) < len(names):
+        yield re.sub(r"[\w-]+", lambda word: others.get(word[0], word[0]), text)
+    yield f"{text}, and the disk was full"
+
+
+@pytest.mark.parametrize("name", first_quick(["ra-lost-renewal", "ra-336", "etcd-12535", "quorum-b1", "nats-7564"], 2))
+def test_it_notices_a_changed_number_or_node_and_an_unknown_statement_in_prose(name, tmp_path):
+    entry, run = msgspec.to_builtins(recorded_clusters.load(name).entry(tmp_path)), raw_run(name)
+    for row in ("sentence", "when", "cause"):
+        for changed in changes(entry[row], run):
+            with pytest.raises(AssertionError):
+                fact_check.check({row: changed}, run)
+
+
+def test_it_notices_a_row_of_a_diagram_in_another_lane_or_at_another_time(tmp_path):
+    name = "ra-lost-renewal"
+    diagram, run = msgspec.to_builtins(recorded_clusters.load(name).entry(tmp_path).diagram), raw_run(name)
+    for row in (row for row in diagram["rows"] if not row["general"]):
+        for change in ({"lane": 1 - row["lane"]}, {"time": row["time"] + 10**6}, {"faulty": [2]}, {"leading": [2]}):
+            with pytest.raises(AssertionError):
+                fact_check.check({"diagram": diagram | {"rows": [row | change]}}, run)
+
+
+@pytest.mark.parametrize(
+    ("row", "line"),
+    [
+        *(("logs", line) for line in ("lock1  ERROR a", "1.000 s  lock2  ERROR a", "9.000 s  lock1  ERROR b")),
+        *(("where", line) for line in ("a.py:8 in f answered client 0's renew", "a.py:7 in f sent DEL")),
+    ],
+)
+def test_it_notices_a_line_that_was_not_logged_or_executed_before_the_violation(row, line):
+    run = raw_run("ra-lost-renewal")
+    run.logs, run.traces = {"lock1": "1.000 ERROR a\n9.000 ERROR b"}, [("client-0", "line", [("a.py", 7, "f")])]
+    fact_check.check({"logs": ["1.000 s  lock1  ERROR a"], "where": ["a.py:7 in f answered client 0's renew"]}, run)
+    with pytest.raises(AssertionError):
+        fact_check.check({row: [line]}, run)
 
 
 @pytest.mark.slow
