@@ -287,6 +287,9 @@ class AdapterChecks:
     async def _renewal(self) -> AsyncIterator[CheckResult]:
         key = await self._key()
         grant, _ = await self._acquire(0, key)
+        if unclear := _unclear("a lock to renew and check", grant, grant):
+            yield unclear
+            return
         client = await self._client(0)
         number = (grant.value or {}).get("grant", 0)
         renewed = await self._log.record(CheckedCall(0, "renew", key), client.renew(key, number, None), number)

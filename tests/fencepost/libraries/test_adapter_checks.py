@@ -188,3 +188,18 @@ def test_only_a_waiter_that_waits_can_show_a_stuck_lock(checked, monkeypatch, sl
     monkeypatch.setattr(Clients, "acquire", acquire)
     waiters = [one for one in checked("ends", 0, math.inf)[0] if one.tried.startswith(("a waiter with", "a waiter,"))]
     assert [one.claim for one in waiters if one.mark is CheckStatus.WRONG] == [claim]
+
+
+def test_a_lock_that_could_not_be_acquired_is_neither_renewed_nor_checked(checked, monkeypatch):
+    acquire, asked = Clients.acquire, []
+
+    async def until_the_session_ends(self, *arguments):
+        return Outcome("info", error="raised Gone") if len(self.until) > 2 else await acquire(self, *arguments)
+
+    async def ask(*arguments):
+        asked.append(arguments)
+        return Outcome("ok")
+
+    monkeypatch.setattr(Clients, "acquire", until_the_session_ends)
+    answers, _ = checked("ends", 0, math.inf, lost=ask, renew=ask)
+    assert ([one.mark for one in answers if "renew" in one.tried], asked) == ([CheckStatus.UNKNOWN], [])
