@@ -255,7 +255,13 @@ CLAUSES = {
         _is_last_word(run, call) for call in _was_cancelled(run, *name)
     ),
     "which left the lock held|whose grant did not end|which set its expiry": that(_is_last_word),
-    "a (?:client|node) ended by itself at {time}: (.+)": _crashed,
+    "a client ended by itself at {time}: (.+)": _crashed,
+    "node {node} (?:exited by itself|did not stay up)": lambda run, node: any(
+        value(one).get("node") == node for one in run.of("exit")
+    ),
+    r"after the ([a-z-]+) at {time}": lambda run, kind, time: any(
+        fault["f"] == kind and lasts(time, seconds(fault)) for fault in run.earlier_faults
+    ),
     r"()(\S+ exited with .+)": _crashed,
     # One call
     "(?:answered |did the last I/O of |was the last line of )?{client}'s {call}( of another lock)?": _named,

@@ -4,6 +4,7 @@ A new engine or command gets a column here. `test_availability` has further vari
 """
 
 import json
+import math
 import shutil
 from copy import deepcopy
 from itertools import cycle, pairwise
@@ -133,11 +134,12 @@ def planted(run, text, failure):
     """Return a run with these events before its end, on keys and processes of their own."""
     lines, steps = deepcopy(run["history"])
     clients = next(line["value"]["clients"] for line in lines if line["f"] == "phase")
+    offset = math.lcm(clients, *range(1, 17))  # today's case may have more clients than its recording
     events = script.events(text.replace("{t+20}", "20"))
     for event, earlier in zip(events, [events[0], *events], strict=False):
         line = {name: value for name, value in msgspec.to_builtins(event).items() if name not in ("index", "time")}
         if event.key is not None:
-            line |= {"key": f"planted-{event.key}", "process": event.process + 10_000 * clients, "node": "n2"}
+            line |= {"key": f"planted-{event.key}", "process": event.process + offset, "node": "n2"}
         lines.insert(-1, line)
         steps.insert(-1, (event.time - earlier.time) // replay.TICK_NS)
     return run | {"history": (lines, steps), "failure": failure}
