@@ -140,9 +140,9 @@ class Impacts:
         """
         return self._of(operation).active.overlapping(start, end)
 
-    def delaying(self, operation: Operation, time: int) -> list[Impact]:
-        """Return the faults that may be holding up a message of the operation's client at `time`."""
-        return self._of(operation).delaying.overlapping(time, time)
+    def delaying(self, operation: Operation, time: int, since: int | None = None) -> list[Impact]:
+        """Return the faults that may be holding up a message of the operation's client at `time`, or from `since`."""
+        return self._of(operation).delaying.overlapping(time if since is None else since, time)
 
     def delivered_by(self, operation: Operation, sent: int) -> int:
         """Return the time by which a message that the operation's client had `sent` has arrived, if it ever does."""

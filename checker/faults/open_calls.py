@@ -33,11 +33,11 @@ def explained(call: Operation, faults: Sequence[Impact], exemptions: Exemptions)
 def lingering_cuts(call: Operation, exemptions: Exemptions) -> list[Impact]:
     """Return the healed cuts between servers that may still have kept the call's node from its peers.
 
-    Their messages may not have arrived when the call began, and the node had granted no lock since the healing.
+    When the call began, the node had granted no lock since the healing, and its time for recovery was not over.
     """
     began = call.invoke.time
-    delaying = exemptions.impacts.delaying(call, began)
-    cuts = (one for one in delaying if one.outage and one.cuts and call.node in one.nodes and one.end < began)
+    recent = exemptions.impacts.delaying(call, began, since=began - exemptions.recovery_ns)
+    cuts = (one for one in recent if one.outage and one.cuts and call.node in one.nodes and one.end < began)
     return [cut for cut in cuts if exemptions.tolerated.next_served(call.node, cut.end) > began]
 
 

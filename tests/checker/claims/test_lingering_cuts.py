@@ -14,14 +14,15 @@ def verdicts(*, node="n1", cut_s=80, began_s=110, took_s=60, more=()):
     return [check(claim, lines, 3, **SESSION).claims[claim].verdict for claim in ("available", "timely")]
 
 
-def test_a_hang_at_a_node_that_may_not_have_rejoined_has_no_verdict():
-    assert verdicts() == ["unknown", "valid"]
+@pytest.mark.parametrize(("began_s", "took_s"), [(110, 60), (185, 20)])
+def test_a_hang_at_a_node_that_may_not_have_rejoined_has_no_verdict(began_s, took_s):
+    assert verdicts(began_s=began_s, took_s=took_s) == ["unknown", "valid"]
 
 
 @pytest.mark.parametrize(
     "change",
-    [{"node": "n3"}, {"cut_s": 5}, {"began_s": 190}, {"took_s": 150}, {"more": acquire(105, 1) + release(106, 1)}],
-    ids=["another node", "short cut", "after the backoff", "beyond the bound", "node has served"],
+    [{"node": "n3"}, {"cut_s": 5}, {"began_s": 215}, {"took_s": 150}, {"more": acquire(105, 1) + release(106, 1)}],
+    ids=["another node", "short cut", "after the bound", "beyond the bound", "node has served"],
 )
 def test_any_other_hang_is_a_violation(change):
     assert verdicts(**change) == ["invalid", "invalid"]
