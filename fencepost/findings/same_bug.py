@@ -223,8 +223,10 @@ def _needs_no_fault(bug: Bug, new: Clues) -> bool:
     first = bug[0]
     if not first.faultless or first.late is not None or first.claim != new.claim:
         return False
-    if new.faultless and new.claim not in EXCLUSION:  # two fault-free cases seldom share any other bug
-        return False
+    # A client takes its mistake along to a cluster, whose cases record no requests that could show it.
+    is_taken_along = first.mistake is not None and new.fault is not None
+    if new.faultless and new.claim not in EXCLUSION and not is_taken_along:
+        return False  # two fault-free cases seldom share any other bug
     same_step = first.step is not None and first.step == new.step
     ends_alike = first.call == new.call if new.late is None else same_step
     return ends_alike and (first.kind, first.shape) == (new.kind, new.shape)
