@@ -23,7 +23,7 @@ from fencepost.replays.reduction.background import (
     with_writes,
 )
 from fencepost.replays.reduction.key_calls import broken_call, key_calls
-from fencepost.replays.reduction.outline import UPKEEP, Election, Fault, Outline
+from fencepost.replays.reduction.outline import UPKEEP, Call, Election, Fault, Outline
 from fencepost.replays.reduction.retelling import leases_end
 from fencepost.scenario import Scenario
 from nemesis import kinds
@@ -63,9 +63,10 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
         chain = _last_chain([fault for fault in faults if fault.start_s <= start_s])
         touching = [fault for fault in faults if fault in chain or (calls and fault in touching)]
     earlier = [fault for fault in faults if fault.end_s < start_s and fault not in touching][-EARLIER_FAULTS:]
-    own = with_only(touching, whole.only_own_steps())
+    ordered = _with_answers_before_cuts(whole)
+    own = with_only(touching, ordered.only_own_steps())
     paced = replace(with_only(touching, whole), writes=(), paced=True)
-    wide = with_only([*earlier, *touching], whole)
+    wide = with_only([*earlier, *touching], ordered)
 
     lease_ms = max(base.workload.lease_ms, 2000 * WARM_UP_S if leases_end(base) else 0)
     # A call that has stopped working had been in use, if only in the cluster's earlier cases.
@@ -82,6 +83,23 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
     found["load"] = _under_load(paced if touching else whole.without(faults[:-1]))
     found["load and earlier faults"] = _under_load(wide)
     return {name: draft for name, draft in found.items() if draft.calls or draft.faults or draft.under_load}
+
+
+def _with_answers_before_cuts(outline: Outline) -> Outline:
+    """Return the outline with each call that was answered while a cut was being made just before that cut.
+
+    A correct leader would fail it in a replay. Later drafts try the other order, in case that answer was the bug.
+    """
+
+    def moved(call: Call) -> Call:
+        for fault in outline.faults:
+            if fault.spec.fault == kinds.PARTITION and fault.start_s <= call.end_s < fault.verified_s:
+                end_s = fault.start_s - (fault.verified_s - call.end_s) / 1e6  # several such calls keep their order
+                return replace(call, start_s=min(call.start_s, end_s), end_s=end_s)
+        return call
+
+    earlier = (moved(call) if call.is_answered and not call.repeats else call for call in outline.calls[:-1])
+    return replace(outline, calls=(*earlier, *outline.calls[-1:]))
 
 
 def _at_most(faults: list[Fault]) -> list[Fault]:

@@ -199,3 +199,11 @@ def test_every_candidate_of_a_mutant_can_be_stored_and_loaded(tmp_path, mutant):
         for outline in candidates(drafts(stored.violation(run.results, claim), cluster, plan, options)):
             (tmp_path / "story.yaml").write_text(dump_brief(retold(outline, plan, 2, releases=True)))
             assert len(load(tmp_path / "story.yaml").nemesis) == len(outline.faults)
+
+
+def test_a_grant_from_the_moment_of_a_cut_is_tried_before_it_and_then_after_it(base):
+    calls = call(2.02, 1, "acquire a lease_ms=60000", "ok 1") + call(5, 2, "acquire a lease_ms=60000", "ok 2")
+    first, second, *_ = drafted(base, FAILOVER, fault("partition", "n1", 2, 10), calls).values()
+    before, after = (retold(draft, base, 1, releases=True) for draft in (first, second))
+    assert (before.workload.steps[0].needs, before.nemesis[0].after) == (("granted",), ("take",))
+    assert (after.workload.steps[0].needs, after.nemesis[0].after) == ((), ())
