@@ -117,7 +117,10 @@ class StoredRun:
             return read(folder.repro)
         # scenario.yaml has the planned faults, but may leave the claims to the adapter. repro.yaml lists them.
         scenario = read(folder.scenario)
-        return replace(scenario, checks=read(folder.repro).checks) if folder.repro.exists() else scenario
+        repro = read(folder.repro) if folder.repro.exists() else scenario
+        if repro.test is not None and scenario.test is None:  # a period replays as a search, which adds claims to it
+            return scenario
+        return replace(scenario, checks=repro.checks)
 
     @property
     def has_rules(self) -> bool:

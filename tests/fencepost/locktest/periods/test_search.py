@@ -10,6 +10,7 @@ from cluster.errors import PlaceError
 from fencepost.locktest import seeded_runs
 from fencepost.locktest.periods import search_log
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import read
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
@@ -159,3 +160,14 @@ def test_a_kind_of_fault_that_never_works_is_a_gap():
 
 def test_a_cluster_that_never_starts_is_an_error():
     assert search(start=PlaceError("no image"))[0].exit_code == 255
+
+
+def test_a_stored_period_keeps_its_own_checks_although_it_replays_as_a_search():
+    result, _ = search(needing("kill"))
+    folder = RunFolder(Path(result.folder, result.failures[0].folder))
+    replay = read(folder.repro)
+    assert "recovery" not in replay.checks
+    folder.scenario.write_text(
+        "{place: sim, nodes: 3, workload: {steps: [{client: 0, do: acquire}]}, checks: [recovery]}"
+    )
+    assert StoredRun(folder).scenario.checks == ("recovery",)
