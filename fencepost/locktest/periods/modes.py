@@ -54,7 +54,7 @@ EPOCHS = Mode(
 )
 #: A real cluster manages few epochs, and mixed ones seldom give the same sort several times in a row. So these two
 #: modes have one sort each. Here a deposed leader returns to a node that may have restarted, and to no other.
-RELAYS = Mode(kinds.RELAYS, 60, _OUTAGES, failovers=8)
+RELAYS = Mode(kinds.RELAYS, 60, _OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=8)
 #: With two nodes away, one may return under a leader that has itself caught up meanwhile. Kills cause no TCP backoff.
 ROTATIONS = Mode(kinds.ROTATIONS, 70, (kinds.KILL,), failovers=16, nodes_min=5)
 #: No election restarts the leases or empties the queues.
