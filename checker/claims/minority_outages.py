@@ -52,7 +52,7 @@ def findings(
 
     @cache
     def proper(key: str) -> dict[int, int]:
-        return dict(proper_calls(history.by_key[key], exemptions))
+        return dict(proper_calls(history.by_key[key], exemptions, with_retries=True))
 
     def must_succeed(call: Operation) -> bool:
         if call.f != "acquire":

@@ -356,7 +356,8 @@ class Outages:
             client = self._impacts.client(failures[0])
             keys = {call.key: self._history.by_key[call.key] for call in failures}
             grants = [grant for grant in self._grants if grant.key in keys and self._impacts.client(grant) == client]
-            proper = {index for calls in keys.values() for index, _ in proper_calls(calls, self._time.exemptions)}
+            by_key = (proper_calls(calls, self._time.exemptions, with_retries=True) for calls in keys.values())
+            proper = {index for calls in by_key for index, _ in calls}
             # An exception is a fair answer once the lease has ended. Silence is not.
             owed = [call for call in failures if call.index in proper or _is_unanswered(call)]
             for outage in filter(self._is_overdue, self._between_faults(owed, grants) if owed else ()):

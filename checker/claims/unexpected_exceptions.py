@@ -220,14 +220,23 @@ def warnings(result: ClaimResult | None) -> Iterator[str]:
         yield f"{UNDECLARED_REFUSAL} ({count:,} time{'s' * (count > 1)}), and {UNDECLARED_REFUSAL_REMEDY}"
 
 
-def proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> Iterator[tuple[int, int]]:
-    """Yield the position of each call that is no misuse, and the time (ns) from which a stall could have upset it."""
+def proper_calls(
+    operations: Sequence[Operation], exemptions: Exemptions, *, with_retries: bool = False
+) -> Iterator[tuple[int, int]]:
+    """Yield the position of each call that is no misuse, and the time (ns) from which a stall could have upset it.
+
+    An unknown outcome retires a process number, but not its client's grant. `with_retries` follows the client.
+    """
+
+    def caller(call: Operation) -> object:
+        return exemptions.impacts.client(call) if with_retries else call.process, thread_of(call)
+
     holders = Holders(operations, exemptions.strict)
     for hold in holders.holds:
         grant = holders.grant(hold)
         lease_end, _ = hold._replace(given_up=NEVER).over(hold.asked)
         for call in holders.uses(hold):
-            own = is_handed_over(call) or (call.process == grant.process and thread_of(call) == thread_of(grant))
+            own = is_handed_over(call) or caller(call) == caller(grant)
             # A delay that merely could have ended the grant does not turn a programming error into a report of that.
             intact = exemptions.ended_by(grant, call.last_time) is None or _is_programming_error(call)
             alive = call.last_time + EARLY_NS < lease_end and intact
