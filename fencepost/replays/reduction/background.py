@@ -14,6 +14,7 @@ from dataclasses import replace
 from itertools import pairwise
 
 from checker.history import Operation
+from checker.operations import refused
 from checker.timeline import NANOSECONDS
 from fencepost.diagnosis.clusters.cluster import LEADER_LAG_S, Cluster
 from fencepost.replays.reduction.outline import TURNS_MAX, Call, Fault, Outline, Writes, just_after
@@ -41,13 +42,14 @@ def with_writes(outline: Outline, cluster: Cluster, faults: Sequence[Fault], end
         # A correct service owes nothing through a node under a fault.
         granted = [call for call in granted if call.node not in outline.disturbed_at(_end_s(call))]
         if granted:
-            summary = _summary(outline, granted, until_s - since_s)
+            refusals = sum(refused(call) and since_s < _end_s(call) < until_s for call in acquires)
+            summary = _summary(outline, granted, refusals, until_s - since_s)
             writes.append(replace(summary, node=None) if cluster.roams else summary)
             outline = _with_election_before(outline, summary.time_s, until_s)
     return replace(outline, writes=tuple(sorted(writes, key=lambda summary: summary.time_s)))
 
 
-def _summary(outline: Outline, granted: Sequence[Operation], lasted_s: float) -> Writes:
+def _summary(outline: Outline, granted: Sequence[Operation], refusals: int, lasted_s: float) -> Writes:
     middle = sorted(granted, key=_end_s)[len(granted) // 2]
     time_s = _end_s(middle)
     budget_s: float = WRITES_WHILE_AWAY_S if outline.disturbed_at(time_s) else WRITES_S
@@ -62,7 +64,8 @@ def _summary(outline: Outline, granted: Sequence[Operation], lasted_s: float) ->
     node = statistics.mode([node for node in serving if node in parts] or serving)
     if outline.leader_at(time_s) in serving:  # a follower that gets its role now may lose an election that it must win
         node = outline.leader_at(time_s)
-    return Writes(time_s, node, max(1, min(len(granted), affordable, TURNS_MAX)))
+    turns = len(granted) + refusals // 2  # many services log a refusal too, and a turn is two writes
+    return Writes(time_s, node, max(1, min(turns, affordable, TURNS_MAX)))
 
 
 def _unanswered(outline: Outline, faults: Sequence[Fault], acquires: Sequence[Operation]) -> Iterator[Writes]:

@@ -207,3 +207,12 @@ def test_a_grant_from_the_moment_of_a_cut_is_tried_before_it_and_then_after_it(b
     before, after = (retold(draft, base, 1, releases=True) for draft in (first, second))
     assert (before.workload.steps[0].needs, before.nemesis[0].after) == (("granted",), ("take",))
     assert (after.workload.steps[0].needs, after.nemesis[0].after) == ((), ())
+
+
+def test_two_refusals_count_as_one_turn_of_the_other_writes(base):
+    def written(*more):
+        first, *_ = drafted(base, *CHAIN, *more).values()
+        return sum(writes.turns for writes in first.writes)
+
+    refusals = [call(4 + turn / 50, 2, "acquire taken", "fail held") for turn in range(20)]
+    assert written(*refusals) == written() + 10
