@@ -96,7 +96,7 @@ class BugStories:
         if failure.id not in self._stories:
             return failure
         if (story := self._stories[failure.id]) is None:
-            hint = f"no short one failed reliably in time; `fencepost shrink {failure.id}` tries for longer"
+            hint = f"no short one was found in time; `fencepost shrink {failure.id}` tries for longer"
             return replace(failure, rows=(*failure.rows, ("Story", self._errors.get(failure.id) or hint)))
         if story.is_reliable and self._is_scripted:
             failure = replace(failure, repeatable=True)

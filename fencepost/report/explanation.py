@@ -326,7 +326,7 @@ def _leads_from(scene: _ExplanationBuilder, reign: LeadershipPeriod, calls: Sequ
     for call in calls:
         is_unseen = 0 <= reign.time - call.last_time <= PROBE_NS and cluster.leader_at(call.end) != reign.node
         is_own = scene.servers.get(call.index, call.node) == reign.node
-        if is_unseen and is_own and call.outcome == "ok" and reign.node in cluster.possible_servers(call):
+        if is_unseen and is_own and call.outcome == "ok" and cluster.possible_servers(call) == {reign.node}:
             times.append(call.last_time - 1)
     return min(times)
 

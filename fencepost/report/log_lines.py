@@ -33,7 +33,9 @@ _OF_REPLICATION = re.compile(
 )
 #: Every fault brings elections, and an entry lists them anyway. What a node discarded is only in its log.
 _OF_LOST_STATE = re.compile(
-    r"roll(ed|ing)? ?back|truncat|diverg|corrupt|\b(deregister|evict|revok|invalidat|expir(ed|ing)\b)", re.IGNORECASE
+    r"roll(ed|ing)? ?back|truncat|diverg|corrupt|\b(deregister|evict|revok|invalidat|expir(ed|ing)\b)"
+    r"|(install|receiv|gett)(ed|ing) (\w+ )?snapshot",
+    re.IGNORECASE,
 )
 
 

@@ -138,7 +138,8 @@ def _clause(fault: Fault, cluster: Cluster) -> str:
 def when(faults: Sequence[Fault], cluster: Cluster) -> str:
     """Return those of the faults that began before the violation."""
     clauses = list(dict.fromkeys(_clause(fault, cluster) for fault in faults if fault.start_s <= cluster.shown_s))
-    more = [f"and {len(clauses) - FAULTS_MAX} more"] if clauses[FAULTS_MAX:] else []
+    rest = clauses[FAULTS_MAX:]
+    more = [f"and {len(rest)} more"] if len(rest) > 1 else rest
     return "; ".join([*clauses[:FAULTS_MAX], *more])
 
 

@@ -39,7 +39,7 @@ def faults_and_leaders(
     for group in (earlier, during):
         if omitted := [fault for fault in group if fault not in shown]:
             kinds = ", ".join(dict.fromkeys(fault.kind for fault in omitted))
-            text = f"({counted(len(omitted), 'more fault')}: {kinds})"
+            text = f"({counted(len(omitted), 'more fault')} from here on: {kinds})"
             found.append(Fact(_ns(omitted[0].start_s), text, tuple(fault.start for fault in omitted)))
     if cluster.size > 1:
         found += _leaders(cluster, min([first, *(fault.start for fault in shown)]), end, decisive)

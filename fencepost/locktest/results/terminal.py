@@ -68,7 +68,8 @@ def details(result: LockTestResult, *, verbose: bool = False, with_bugs: bool = 
     if result.coverage:
         yield from wrapped("Coverage: ", coverage.sentence(result.coverage))
     if any(not part.tolerated and not part.promise for part in result.parts):
-        yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
+        where = "--accepted" if result.search is None else "in a suite"
+        yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` ({where})"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
     yield from _verdict(result)
 

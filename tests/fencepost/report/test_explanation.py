@@ -207,6 +207,21 @@ def test_the_first_screen_has_the_headline_both_holders_and_the_fault():
     assert data["cited"] == [event.index for event in events if event.type == "invoke"]
 
 
+def test_a_follower_that_passes_a_grant_on_does_not_lead_until_its_own_election():
+    script = Script()
+    script.nemesis(10, "leader", node="n3", term=1)
+    for at, action in enumerate(("inject", "injected"), 4900):
+        script.nemesis(at, "kill", fault="a", action=action, targets=["n3"])
+    script.at(7000, 0, "invoke", "acquire", {"lease_ms": 60_000}, key="k", node="n2")
+    script.nemesis(7660, "leader", node="n1", term=2)
+    script.at(7663, 0, "ok", "acquire", {"token": 1}, key="k")
+    script.nemesis(8600, "leader", node="n2", term=3)
+    script.at(9000, 1, "invoke", "acquire", {"lease_ms": 60_000}, key="k", node="n2")
+    script.at(9002, 1, "ok", "acquire", {"token": 2}, key="k")
+    steps = [step.what for step in told(script, "mutual-exclusion").steps]
+    assert steps.index("Client 0 gets k") < steps.index("n2 leads")
+
+
 def test_two_leaders_of_one_term_are_drawn_side_by_side():
     script = Script()
     script.nemesis(10, "leader", node="n1", term=1)
