@@ -213,8 +213,8 @@ def test_a_follower_that_passes_a_grant_on_does_not_lead_until_its_own_election(
     for at, action in enumerate(("inject", "injected"), 4900):
         script.nemesis(at, "kill", fault="a", action=action, targets=["n3"])
     script.at(7000, 0, "invoke", "acquire", {"lease_ms": 60_000}, key="k", node="n2")
-    script.nemesis(7660, "leader", node="n1", term=2)
     script.at(7663, 0, "ok", "acquire", {"token": 1}, key="k")
+    script.nemesis(7700, "leader", node="n1", term=2)
     script.nemesis(8600, "leader", node="n2", term=3)
     script.at(9000, 1, "invoke", "acquire", {"lease_ms": 60_000}, key="k", node="n2")
     script.at(9002, 1, "ok", "acquire", {"token": 2}, key="k")
