@@ -101,7 +101,7 @@ def shrink(
         console.print(f"nothing to shrink: {problem}", markup=False, soft_wrap=True)
         raise Finished(Exit.UNKNOWN) from None
     except KeyboardInterrupt:
-        console.print("interrupted before shrinking began; nothing was written")
+        console.print("interrupted before a shorter scenario was found; nothing was written")
         raise Finished(Exit.UNKNOWN) from None
     _write(small, target, job)
     if quiet:

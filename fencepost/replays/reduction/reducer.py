@@ -84,6 +84,11 @@ class Story(Generic[Run]):
         return len(self.failures)
 
     @property
+    def has_recurred(self) -> bool:
+        """Whether two fresh clusters have shown the bug, with this story or with one that led to it."""
+        return self.seen > 1 or sum(Shown.SAME_BUG in shown for shown in self.simpler.values()) > 1
+
+    @property
     def misses(self) -> int:
         return len(self.performances) - self.seen
 

@@ -162,7 +162,7 @@ class Reduction:
             economy = reducer.Economy(self._has_time_for, self._give_up, self._needs_experiment)
             found = reducer.reduce(outlines, self._perform, economy)
             # A busy machine can cause any symptom once.
-            if found is None or (found.seen < 2 and not proves_itself(self._finding.claim)):
+            if found is None or not (found.has_recurred or proves_itself(self._finding.claim)):
                 return None
             return self._stored(found, RunFolder(target()))
 

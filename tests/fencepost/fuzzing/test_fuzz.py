@@ -173,7 +173,7 @@ def test_shrinking_that_is_interrupted_writes_the_smallest_failure_that_it_has(
         small = scenarios.load(out)
         assert set(small.expect.invalid) <= set(simulate(small).violated)
     else:
-        assert "interrupted before shrinking began" in capsys.readouterr().out
+        assert "nothing was written" in capsys.readouterr().out
 
 
 @pytest.mark.slow

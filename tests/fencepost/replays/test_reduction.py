@@ -290,3 +290,10 @@ def test_a_clean_trial_ends_with_its_rounds(tmp_path, rounds_min, limit_s, playe
     events = checker.read(runner.run(override(story), tmp_path, Console(quiet=True), enough=end).folder.history).events
     assert sum(round.happened is True for round in rounds(events)) == played
     assert events[-1].time < 30 * 10**9, "it has waited for a lease"
+
+
+@pytest.mark.parametrize("runs", [1, 2])
+def test_a_symptom_has_recurred_once_a_simpler_story_shows_it_too(runs):
+    perform = mock.Mock(side_effect=[*[reducer.Performance(Shown.SAME_BUG)] * runs, reducer.OutOfTimeError])
+    story = reducer.reduce([OUTLINE], perform)
+    assert (story.seen, story.has_recurred) == (1, runs == 2)
