@@ -74,11 +74,12 @@ def node_stayed_out(incident: Incident) -> Diagnosis | None:
 def _serving_instead(cluster: Cluster, failed: Operation, since: int) -> set[str]:
     """Return the nodes that granted locks from a position on, and still answered when the `failed` call ended.
 
-    Return none if that call's node answered too.
+    Return none if that call's node answered too, or was not asked.
     """
     later = (call for call in cluster.history.operations if call.f == "acquire" and since < call.index)
     ended = [call for call in later if call.completion is not None and call.last_time <= failed.last_time]
-    if since > failed.index or any(call.node == failed.node and is_answered(call) for call in ended):
+    own = [call for call in ended if call.node == failed.node]
+    if since > failed.index or not own or any(map(is_answered, own)):
         return set()
     latest = {call.node: call for call in ended}
     return {call.node for call in ended if is_grant(call) and call.node and is_answered(latest[call.node])}
@@ -95,17 +96,27 @@ def one_kind_of_call_fails(incident: Incident) -> Diagnosis | None:
     # Another node may be down, and fail every call.
     others = [call for call in period if call.f != last.f and call.node == last.node]
     worked = {call.f for call in others if call.outcome == "ok"}
-    if len(failed) < 2 or not worked or any(map(is_failure, others)) or not all(map(is_failure, failed)):
+    if len(failed) < 2 or any(map(is_failure, others)) or not all(map(is_failure, failed)):
         return None
     before = cluster.between(0, first)
+    if worked:
+        contrast = f"while {wording.listed(f'{wording.noun(f)}s' for f in worked)} succeeded"
+    elif last.f != "acquire" and _has_granted_since_last_fault(cluster, last):  # a story may make no other call
+        contrast = "although a lock had been granted since the last fault"
+    else:
+        return None
     when = wording.when(before[-wording.FAULTS_MAX :], cluster)
     for leader in [leader for leader in cluster.elections(0, first) if leader.index < first][-1:]:
         restarted = " after its restart" * (leader.node in cluster.restarted(before, leader.index))
         when += "; " * bool(when) + f"{cluster.named(leader.node)} took over{restarted}"
     lasted = wording.duration((last.last_time - failed[0].invoke.time) / NANOSECONDS)
-    served = wording.listed(f"{wording.noun(f)}s" for f in worked)
-    summary = f"all {len(failed)} {wording.noun(last.f)}s in {lasted} failed, while {served} succeeded"
+    summary = f"all {len(failed)} {wording.noun(last.f)}s in {lasted} failed, {contrast}"
     return Diagnosis("partial outage", summary, when)
+
+
+def _has_granted_since_last_fault(cluster: Cluster, last: Operation) -> bool:
+    since = max(map(cluster.in_effect_from, cluster.between(0, last.index)), default=OPEN)
+    return any(is_grant(call) and since < call.index and call.end < last.index for call in cluster.history.operations)
 
 
 def no_leader(incident: Incident) -> Diagnosis | None:

@@ -23,6 +23,7 @@ EXPECTED = {
     "etcd-12535": ("replicas diverged", "(n1) was stopped", "(n1) lacks", ""),
     "zookeeper-4925": ("replicas diverged", "(z1) was killed", "(z1) lacks", ""),
     "ra-336": ("partial outage", "lock1 took over after its restart", "", ""),
+    "ra-336-story": ("partial outage", "(lock1) took over after its restart", "", ""),
     "ra-lost-renewal": ("lost renewal", "(lock1), the leader, was cut off", "(lock1) confirmed a renewal", "majority"),
     "ra-searched-renewal": ("lost renewal", "lock2, the leader, was cut off", "", ""),
     "pysyncobj-202": ("lost grant", "p1 was killed", "", ""),

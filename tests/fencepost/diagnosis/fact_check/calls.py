@@ -106,7 +106,8 @@ def _partial_outage(run, count, noun, length, others):
     failed = run.made(noun, among=period)
     if any(run.is_ok(call) or run.error(call) == "held" for call in failed):
         return False
-    worked = all(any(map(run.is_ok, run.made(other[:-1], among=period))) for other in re.split(", | and ", others))
+    kinds = re.split(", | and ", others) if others else ()
+    worked = all(any(map(run.is_ok, run.made(other[:-1], among=period))) for other in kinds)
     return worked and len(failed) == int(count) and lasts(length, run.shown_s - run.start_s(first))
 
 
@@ -247,7 +248,10 @@ CLAUSES = {
     r"for the last (\S+) s there was no fault or other holder; the client was replaced": lambda run, length: (
         _is_free(run) and not run.active(run.shown_s - float(length) + 0.1, run.shown_s)
     ),
-    r"all (\d+) {call}s in {time} failed, while (.+) succeeded": _partial_outage,
+    r"all (\d+) {call}s in {time} failed(?:, while (.+) succeeded)?": _partial_outage,
+    "a lock had been granted since the last fault": lambda run: run.calls(
+        "acquire", "ok", run.earlier_faults[-1]["index"], run.shown
+    ),
     "{client}'s lock could still not be taken {time} after its grant": lambda run, client, length: any(
         lasts(length, run.shown_s - run.end_s(one)) and _is_last_word(run, one) for one in run.grants(client)
     ),

@@ -223,7 +223,8 @@ def _resumed(run, client, length):
 def _stayed_out(run, node, length, others=""):
     for healed in _healed_before(run, length, run.shown_s):
         serving = set(map(run.node, run.calls("acquire", "ok", healed, run.shown)))
-        if node not in serving and run.nodes_in(others) <= serving:
+        asked = {run.node(call) for call in run.ends if call > healed and run.events[call]["f"] == "acquire"}
+        if node in asked - serving and run.nodes_in(others) <= serving:
             return True
     return False
 
