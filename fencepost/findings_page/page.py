@@ -17,7 +17,8 @@ HEAD = """\
 
 # Findings
 
-What Fencepost found in other projects' locks. [Bugs of released servers](internals/triggers.md) has those of clusters.
+What Fencepost found in other projects' locks. [Bugs of released servers](internals/triggers.md) has those of clusters,
+such as a MongoDB secondary that stops replicating.
 
 ## Libraries by guarantee
 
