@@ -16,8 +16,8 @@ from workloads.spec import WorkloadSpec
 SPEC = WorkloadSpec("steady", clients=9, keys=2, rate=300, lease_ms=60_000, hold_ms=(30_000, 40_000))
 
 
-def history_of(service, spec=SPEC):
-    history = simulate(kinds.build(spec, 1, 10 * S).main, service, threads=spec.clients, nodes=("n1", "n2", "n3"))
+def history_of(service, spec=SPEC, seconds=10):
+    history = simulate(kinds.build(spec, 1, seconds * S).main, service, threads=spec.clients, nodes=("n1", "n2", "n3"))
     well_formed(history)
     return history
 
@@ -232,5 +232,5 @@ def test_a_late_release_that_frees_the_next_holders_lock_gets_a_third_holder(che
             service._held.pop(call.op.key, None)
         return answer
 
-    history = history_of(respond, replace(SPEC, clients=18, lease_ms=3000))
+    history = history_of(respond, replace(SPEC, clients=18, lease_ms=3000, rate=60), seconds=60)
     assert bool(checker.check(checker.History.of(history), ["mutual-exclusion"]).violated) != checks_token
