@@ -135,14 +135,14 @@ class Run:
         return [call for call in later if all(self.asked(call, field) in (None, given[field]) for field in given)]
 
     def holding(self, client, time_s):
-        """Return the grants that a client had got by a time, and had not begun to release, unless in vain."""
+        """Return the grants that a client held at a time. A release that failed without effect ends none."""
         got = (grant for grant in self.grants(client) if self.end_s(grant) <= time_s)
         return [one for one in got if time_s <= self._given_up_s(one)]
 
     def _given_up_s(self, grant):
         # `lockd`'s own log can show the checker that a release which timed out was never applied.
-        in_vain = ("not-connected", "no-leader", "not-held", *["timeout"] * ("not released" in self.verdicts))
-        ends = (call for call in self.uses(grant, "release") if self.error(call) not in in_vain)
+        no_effect = ("not-connected", "no-leader", "not-held", *["timeout"] * ("not released" in self.verdicts))
+        ends = (call for call in self.uses(grant, "release") if self.error(call) not in no_effect)
         return min(map(self.start_s, ends), default=math.inf)
 
     def sent(self, client=None, start_s=0, end_s=math.inf, name=None):
