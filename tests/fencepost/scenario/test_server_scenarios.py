@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.places.local import LocalPlace
+from cluster.places.networks.selection import PROXIES
 from cluster.readiness import await_ready
 from cluster.systems.redis import Redis
 from fencepost.scenario import ScenarioError, dump, load
@@ -60,7 +61,8 @@ def test_servers_that_run_already_have_addresses_and_are_let_be(tmp_path: Path, 
 @pytest.mark.slow
 async def test_a_client_library_works_on_a_server_that_runs_already(tmp_path: Path) -> None:
     """Clients are cut off from it for a while; the server is left as it was."""
-    other = LocalPlace(Redis(), ["n1"], tmp_path / "other")
+    # Namespaces would move this thread to a private network, where the command could not install redis-py.
+    other = LocalPlace(Redis(), ["n1"], tmp_path / "other", network=PROXIES)
     await other.start()
     try:
         assert (await await_ready(other, ["n1"], PATIENCE_S)).complete
