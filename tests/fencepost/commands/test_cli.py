@@ -276,7 +276,8 @@ def test_printed_commands_can_be_typed_as_they_are(tmp_path: Path, started: str)
         assert result.returncode == 0, result
         return result.stdout
 
-    again = [line.split(maxsplit=1)[1] for line in ran(f"'{program}' run s.yaml").splitlines() if line[:6] == "again "]
+    lines = ran(f"'{program}' run s.yaml -v").splitlines()
+    again = [line.split(maxsplit=1)[1] for line in lines if line.startswith("again ")]
     assert len(again) == 2
     for command in again:
         assert command.startswith("'some where/fencepost' " if started == "path" else "fencepost ")
