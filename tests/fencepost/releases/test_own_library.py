@@ -115,9 +115,9 @@ def test_committed_findings_run_as_a_suite(broken, finding, tmp_path):
 
 
 def test_the_index_and_the_report_name_the_library(broken):
-    [listed] = index.runs(broken / "store")
+    [listed] = {one.label for one in index.runs(broken / "store")}  # the suite has also tried the bug's replay
     label = f"latch 1.1 ({git(broken, 'rev-parse', 'HEAD')[:7]})"
-    assert listed.label.startswith(f"{label} on redis ")
+    assert listed.startswith(f"{label} on redis ")
     assert label in (broken / "store/latest/report.html").read_text()
 
 

@@ -29,9 +29,9 @@ REDIS = "image: {name: IMAGE, command: --protected-mode no --save '' --requirepa
 def test_three_etcd_nodes_with_mutual_tls_meet_every_fault(tmp_path):
     image = team.etcd_project(tmp_path)
     assert len((tmp_path / "s.yaml").read_text().splitlines()) <= 15
-    code, output = team.fencepost(tmp_path, "run", "s.yaml")
+    code, _ = team.fencepost(tmp_path, "run", "s.yaml")
     assert code == 0
-    assert "fault kinds 5" in " ".join(output.split())
+    assert team.stored(tmp_path, "results.json")["coverage"]["faults"] == 5
     assert (
         compose_engine().images.get(image).id == f"sha256:{team.stored(tmp_path, 'versions.json')['subject']['sha256']}"
     )
