@@ -75,7 +75,8 @@ def test_a_batch_that_is_lost_for_good_leaves_the_test_incomplete(project, sched
 @pytest.mark.timeout(900)
 def test_a_search_on_workers_leaves_a_bug_that_replays_here(project, scheduler, workers):
     options = "--json", "--quiet", f"--store={project / 'there'}"
-    search = start("fuzz", "forgetful", "--for=100s", "--seed=1", f"--engine={scheduler}", *options, cwd=project)
+    # Several nodes restart only after a period that measures the failover, which may take a minute.
+    search = start("fuzz", "forgetful", "--for=200s", "--seed=1", f"--engine={scheduler}", *options, cwd=project)
     result = json.loads(search.communicate(timeout=300)[0])
     assert search.returncode == Exit.VIOLATED
     assert result["search"]["clusters"] >= len(workers)
