@@ -211,6 +211,8 @@ class Run:
 
     def may_have_served(self, node):
         """Return whether the history shows more of a node than that a roaming client was given it."""
+        if node.startswith("client-"):  # faults name their clients as they name nodes
+            return False
         return not self.roams or node in self.leaders() or any(node in reached(one) for one in self.faults)
 
 
