@@ -113,6 +113,8 @@ class Nemesis:
         self._injectors = {injector.kind: injector for injector in [*built_in(place, clock_bound), *injectors]}
         self._place = place
         self._plan = tuple(plan)
+        #: The planned faults of which the history has no event yet, by ID.
+        self._unrecorded = {planned.id: planned for planned in self._plan}
         self._record = record
         self._ledger = ledger
         self._clock = clock
@@ -205,6 +207,13 @@ class Nemesis:
         if self._healing is None or self._healing.done():
             self._healing = asyncio.create_task(self._heal_all())
         await _uncancellable(self._healing)
+
+    def skip_remaining(self) -> None:
+        """Record the faults that never began as skipped. `every` asks for no repeat after the workload's end."""
+        elapsed_ns = self._clock() - self._started_ns
+        for planned in list(self._unrecorded.values()):
+            if planned.spec.every_ns is None or planned.start_ns <= elapsed_ns:
+                self._record_action(planned.id, planned.spec.fault, "skipped", reason="the workload ended first")
 
     # ---- running one fault
 
@@ -471,6 +480,7 @@ class Nemesis:
         self._record_action(fault.id, fault.kind, action, targets=list(fault.targets), detail=detail, **extra, **more)
 
     def _record_action(self, id: str, kind: str, action: Action, **more: Any) -> None:
+        self._unrecorded.pop(id, None)
         self._record(NEMESIS, "info", kind, value={"fault": id, "action": action, **more})
 
     def _resolve(self, done: _Done) -> FaultSpec:

@@ -311,6 +311,8 @@ class RecordedPhases:
                 await self._end_of(load, DRAIN_S + SLACK_S, "the clients did not finish")
         if follower := director or self._narrator:
             follower.end(stopped=not self._continuing)
+        elif self._continuing:
+            self._nemesis.skip_remaining()
 
     async def _until_over(self, load: asyncio.Task[None], chaos: asyncio.Task[None], stop: asyncio.Task[Any]) -> bool:
         """Wait for the main phase to end. Return whether it reached the time limit; clients may still be draining.

@@ -1,6 +1,8 @@
 """A timed fault is not healed as soon as it takes effect, however long that took."""
 
 import asyncio
+import contextlib
+from dataclasses import replace
 from unittest import mock
 
 import pytest
@@ -29,7 +31,7 @@ class SlowInjector:
     async def confirm(self, _): ...
 
 
-def times_of(specs, takes_ms, simulated=False):
+def times_of(specs, takes_ms, simulated=False, ends_s=None):
     loop, times_ms = VirtualLoop(), {}
 
     def record(_process, _type, kind, *, value):
@@ -45,7 +47,9 @@ def times_of(specs, takes_ms, simulated=False):
         injectors=[SlowInjector("clock", takes_ms), SlowInjector("pause", 0)],
         simulated=simulated,
     )
-    loop.run_until_complete(nemesis.run())
+    with contextlib.suppress(TimeoutError):
+        loop.run_until_complete(asyncio.wait_for(nemesis.run(), ends_s))
+    nemesis.skip_remaining()
     return times_ms
 
 
@@ -71,3 +75,11 @@ def test_a_slow_fault_does_not_overlap_one_that_was_planned_after_it(takes_ms, b
     actions = list(times_ms)
     assert actions.index(("clock", "healed")) < actions.index(("pause", "inject"))
     assert times_ms["pause", "inject"] == begins_ms
+
+
+@pytest.mark.parametrize("every_ns", [None, 9000 * MS])
+@pytest.mark.parametrize(("takes_ms", "skipped"), [(100, []), (5000, ["pause"])])
+def test_a_fault_that_a_slow_one_delays_beyond_the_workload_is_skipped(takes_ms, skipped, every_ns):
+    later = replace(fault("pause", ("n1",), at=2600, lasts=1000), every_ns=every_ns)
+    times_ms = times_of([fault("clock", ("n1",), lasts=2000), later], takes_ms, ends_s=4)
+    assert [kind for kind, action in times_ms if action == "skipped"] == skipped

@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+import checker
+from checker.run_warnings import skipped_faults
 from fencepost.fuzzing.simulated.coverage_gaps import Gaps, RunGaps
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs import runner
@@ -121,6 +123,23 @@ def test_a_fault_that_never_came_misses_the_floor(project):
     run = fencepost("run", "never-came.yaml", cwd=project)
     assert run.returncode == 3
     assert "no kill fault took effect: the run ended before the fault's `when` trigger fired" in run.stdout
+
+
+@pytest.mark.parametrize(
+    ("operations", "later", "missed"), [(60, "at: 15s", ["f2"]), (60, "every: 15s", []), (6000, "at: 15s", [])]
+)
+def test_a_fault_after_the_end_of_the_workload_is_a_caveat(tmp_path, operations, later, missed):
+    (tmp_path / "s.yaml").write_text(
+        "place: sim\nnodes: 3\nseed: 1\ntime_limit: 20s\n"
+        f"workload: {{kind: mutex, clients: 2, keys: 1, rate: 20/s, lease: 1s, hold: 90ms, operations: {operations}}}\n"
+        "nemesis:\n- {fault: kill, target: one, at: 1s, for: 1s}\n"
+        f"- {{fault: kill, target: one, {later}, for: 1s}}\n"
+    )
+    run = fencepost("run", "s.yaml", cwd=tmp_path)
+    assert run.returncode == 0, run.stdout + run.stderr
+    events = checker.read(tmp_path / "store/latest/history.jsonl").events
+    assert [id for id, _, _ in skipped_faults(events)] == missed
+    assert ("f2 (kill)" in run.stdout) == bool(missed)
 
 
 def test_a_suite_shows_the_caveats_of_a_pass(project):
