@@ -29,10 +29,11 @@ class SearchProgress(CaseProgress):
             return "  ".join([*parts, self.doing or "waiting for the servers to start"])
         totals = searcher.totals
         clusters = list(searcher.clusters)
-        parts += [counted(len(clusters), "cluster"), counted(totals.faults.total(), "fault")]
+        # The totals grow only when a period ends, so a rate would seem to fall during each.
+        checked = [counted(totals.faults.total(), "fault"), counted(totals.calls, "call")]
         if totals.leader_changes:
-            parts.append(counted(totals.leader_changes, "leader change"))
-        parts.append(f"{totals.calls / self.elapsed_s:.0f} calls/s")
+            checked.append(counted(totals.leader_changes, "leader change"))
+        parts += [counted(len(clusters), "cluster"), f"checked: {', '.join(checked)}"]
         if self.bugs:
             parts.append(counted(self.bugs, "bug"))
         if any(one.is_trial for one in clusters):
