@@ -89,7 +89,7 @@ def _not_tested(tests: Sequence[LockTestResult]) -> dict[str, str]:
         searches = (other.search for other in tests if other.search and other.library == test.library)
         searched = {kind for search in searches for kind in search.faults}
         for fault, reason in test.not_tested.items():
-            if test.search is None or fault in (*test.unsupported, result.EXPIRY):
+            if test.search is None or fault in (*test.unsupported, *result.SITUATIONS):
                 named[fault] = reason
             elif fault not in searched:
                 unsearched[fault] = reason

@@ -12,6 +12,7 @@ from checker.verdict import Sight
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.periods import is_on_disk
 from fencepost.locktest.periods.totals import Totals
+from nemesis.kinds import KILL, POWER_CUT
 
 #: With fewer successful calls for each fault, most faults meet no request.
 CALLS_PER_FAULT_MIN = 20
@@ -25,11 +26,19 @@ class Gaps:
     def __init__(self, totals: Totals) -> None:
         self._totals = totals
         self._skips: defaultdict[str, list[LoggedFault]] = defaultdict(list)
+        self._has_crashed_all = False
 
     def add(self, attempt: Attempt) -> None:
         for fault in attempt.evidence.timeline.logged:
             if fault.skipped:
                 self._skips[fault.kind] = [*self._skips[fault.kind], fault][-SKIPS_MAX:]
+            elif fault.injected and fault.kind in (KILL, POWER_CUT):
+                self._has_crashed_all |= set(fault.targets) >= set(attempt.case.scenario.node_names())
+
+    @property
+    def owes_full_crash(self) -> bool:
+        """Whether nodes were killed, but never all together."""
+        return bool(self._totals.faults[KILL]) and not self._has_crashed_all
 
     def in_doubt(self) -> list[str]:
         """Return the kinds that have only been skipped, but too rarely to tell whether they can work."""

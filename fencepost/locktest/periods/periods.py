@@ -145,7 +145,9 @@ def quiet(plan: Plan, draws: random.Random, bounds: Bounds, lease_ms: int) -> Sc
     period = _on_used_cluster(plan, draw(plan, (), draws, bounds, QUIET), bounds)
     workload = replace(period.workload, lease_ms=max(lease_ms, period.workload.lease_ms))
     late_ns = (period.late_ns or GRACE_NS) + to_ns(bounds.late_s)
-    return replace(period, workload=workload, late_ns=late_ns)
+    # Its brief load may end before slow clients have met, and an expiry needs no rival.
+    coverage = {**period.coverage, "contended": 0}
+    return replace(period, workload=workload, late_ns=late_ns, coverage=coverage)
 
 
 def _on_used_cluster(plan: Plan, period: Scenario, bounds: Bounds) -> Scenario:

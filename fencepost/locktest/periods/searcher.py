@@ -42,7 +42,7 @@ from fencepost.locktest.periods.search_log import SearchLog, kinds_until
 from fencepost.locktest.periods.totals import Totals
 from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results.result import EXPIRY
+from fencepost.locktest.results.result import EXPIRY, FULL_CRASH
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
@@ -329,6 +329,8 @@ class Searcher:
             omissions.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)
         if self._chooser.owes_expiry and self.spec.kinds is None:
             omissions.not_tested(EXPIRY, "the search ended before one had to expire")
+        if self._gaps.owes_full_crash and self.spec.kinds is None:
+            omissions.not_tested(FULL_CRASH, "search for longer to see whether locks survive one")
         omissions.note(*self._gaps.advice(self.plan.subject.promises))
         if shortfall := self._gaps.shortfall(with_faults=self.spec.kinds != ()):
             self.problems.append((Exit.COVERAGE, shortfall))

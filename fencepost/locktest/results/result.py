@@ -35,6 +35,10 @@ BASICS = "basic use"
 UNCONFIRMED = "seen, but no rerun has repeated it"
 #: What a search lists as not tested, beside kinds of fault, until it has seen an abandoned lock expire.
 EXPIRY = "expiry of abandoned locks"
+#: Likewise until all nodes have crashed together. After smaller crashes, the other nodes hide what one has forgotten.
+FULL_CRASH = "a crash of all nodes"
+#: These are no kinds of fault, so a summary names them instead of counting them.
+SITUATIONS = EXPIRY, FULL_CRASH
 #: A brief summary counts the untested faults if there are more than these.
 _NAMED_FAULTS_MAX = 2
 
@@ -341,7 +345,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     def _brief_omissions(self) -> Iterator[str]:
         if faults := self.untested:
-            others = [fault for fault in faults if fault not in (*self.unsupported, EXPIRY)]
+            others = [fault for fault in faults if fault not in (*self.unsupported, *SITUATIONS)]
             if len(others) > _NAMED_FAULTS_MAX:
                 faults = [*(fault for fault in faults if fault not in others), f"{len(others)} kinds of fault"]
             yield f"not tested: {', '.join(faults)}"

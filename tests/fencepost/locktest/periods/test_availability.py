@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from checker.history import NEMESIS
 from cluster.systems.base import Outcome
 from fencepost.locktest.results import result as results
-from fencepost.locktest.results.result import EXPIRY
+from fencepost.locktest.results.result import EXPIRY, FULL_CRASH
 from fencepost.suites import lock_test_failures
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
@@ -458,12 +458,39 @@ def test_a_demand_that_is_cut_off_keeps_what_it_has_shown(model, cut_off_s, code
     assert fuzz(model, tmp_path / "store", cut_off=(".expiry", cut_off_s))[0]["exit_code"] == code
 
 
+@pytest.mark.parametrize(
+    ("model", "periods", "code", "is_listed"),
+    first_quick([(KeepsLocksInMemory, 1, 0, True), (KeepsLocksInMemory, 2, 1, False), (Model, 2, 0, False)], 1),
+)
+def test_a_pass_says_if_the_nodes_never_crashed_together(model, periods, code, is_listed, tmp_path):
+    result, _ = fuzz(model, tmp_path / "store", periods)
+    assert (result["exit_code"], FULL_CRASH in result["not_tested"]) == (code, is_listed)
+
+
+class SlowToConnectLater(Model):
+    async def acquire(self, *arguments, **named):
+        if self.term > 1:
+            await asyncio.sleep(max(0, 1.7 - asyncio.get_running_loop().time()))
+        return await super().acquire(*arguments, **named)
+
+
+class SlowAndNeverExpires(SlowToConnectLater, NeverExpires):
+    pass
+
+
+@pytest.mark.parametrize(("model", "code"), first_quick([(SlowToConnectLater, 0), (SlowAndNeverExpires, 1)], 1))
+def test_expiry_is_judged_although_the_clients_were_too_slow_to_compete(model, code, tmp_path):
+    result, _ = fuzz(model, tmp_path / "store")
+    assert (result["exit_code"], EXPIRY in result["not_tested"]) == (code, False)
+
+
 def test_a_summary_does_not_count_expiry_as_a_kind_of_fault(tmp_path):
     done, _ = fuzz(Model, tmp_path / "store", cut_off=(".1", 5))
     test = results.read(Path(done["folder"]))
     test.not_tested.update(dict.fromkeys("abcdefgh", "a longer search is needed"))
     assert {EXPIRY, "8 kinds of fault"} <= set(next(test._brief_omissions()).removeprefix("not tested: ").split(", "))
-    assert {EXPIRY, "8 kinds of fault in the search"} == set(lock_test_failures.combine([test, test]).not_tested)
+    in_suite = lock_test_failures.combine([test, test]).not_tested
+    assert set(in_suite) == {EXPIRY, FULL_CRASH, "8 kinds of fault in the search"}
 
 
 # Nothing that excuses a correct cluster hides a defect: irrelevant faults, CPU starvation, or a node that may exit.
