@@ -164,17 +164,20 @@ def settings(run: RunFolder) -> list[tuple[str, str, str]]:
     )
 
 
-def mounts_unknown_code(run: RunFolder) -> bool:
-    """Return whether a service mounts something of the host that has no digest, such as a directory."""
+def host_mounts(run: RunFolder) -> list[tuple[str, str | None]]:
+    """Return each path at which a service mounts something of the host, with its digest. A directory has none."""
+    found = []
     with contextlib.suppress(OSError, yaml.YAMLError, yaml_parsing.LimitError, TypeError, KeyError, AttributeError):
         yaml_parsing.require_limits(content := stored_compose_file(run).read_bytes())
         for service in yaml.safe_load(content)["services"].values():
-            if any(
-                mount["type"] == "bind" and mount["target"] not in service.get(MOUNTED, ())
-                for mount in service["volumes"]
-            ):
-                return True
-    return False
+            targets = (str(mount["target"]) for mount in service["volumes"] if mount["type"] == "bind")
+            found += [(target, service.get(MOUNTED, {}).get(target)) for target in targets]
+    return found
+
+
+def mounts_unknown_code(run: RunFolder) -> bool:
+    """Return whether a service mounts something of the host that has no digest, such as a directory."""
+    return any(digest is None for _, digest in host_mounts(run))
 
 
 def _rebuilt(earlier: RunFolder, now: RunFolder) -> dict[str, str]:

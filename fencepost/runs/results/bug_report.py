@@ -24,6 +24,7 @@ from fencepost.report.bug_entry import BugEntry, escaped
 from fencepost.report.explanation import Step
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
+from fencepost.runs.provenance import containers
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from fencepost.terminal_escaping import escape_controls
@@ -206,6 +207,7 @@ def _lines(
         "Tested": subject and subject.label,
         "Commit": subject and subject.commit,
         "SHA-256": subject and subject.sha256,
+        "Mounted from the host": _mounts(folder),
         "Server": folder.section("system").get("version"),
         "Client": _client_version(folder),
         "Clients' Python": folder.section("library").get("python"),
@@ -238,6 +240,12 @@ def _promises(folder: RunFolder) -> Iterator[str]:
     if (promises := StoredRun(folder).drawing_options.promises) is not None:
         declared = {name: value for name, value in promises.to_dict().items() if value and name != "declared_by"}
         yield f"\nThe lock was judged by these promises:\n\n    {json.dumps(declared)}"
+
+
+def _mounts(folder: RunFolder) -> str:
+    """Return what the containers took from the host. It may be the code under test, which no image's ID covers."""
+    mounts = containers.host_mounts(folder)
+    return ", ".join(dict.fromkeys(f"{target} ({digest})" if digest else target for target, digest in mounts))
 
 
 def _client_version(folder: RunFolder) -> str:

@@ -1,5 +1,6 @@
 """An entry has the fact that decides its bug, and one bug has one entry."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -18,6 +19,7 @@ from fencepost.report import bug_entry, request_diagram, run_entries
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report, step_table
+from fencepost.scenario.replay_code_lookup import stored_compose_file
 from tests.fencepost.diagnosis import recorded_clusters
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
 from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing, diagnosis_of, finding_of
@@ -108,6 +110,19 @@ def test_a_replica_that_stays_behind_is_one_entry_with_its_own_log(tmp_path):
     (entry,) = bug_entry.read(tmp_path)
     assert (entry.claim, entry.covers) == ("asserted", ("available",))
     assert entry.logs == ("4.100 s  n1  ERROR no such lease",)
+
+
+def test_an_issue_names_what_the_image_does_not_contain(tmp_path):
+    recording, folder = recorded_clusters.load("etcd-12535"), RunFolder(tmp_path)
+    types = {"/server.py": "bind", "/plugins": "bind", "/scratch": "volume"}
+    mounts = [{"type": type, "source": "/home/private", "target": target} for target, type in types.items()]
+    service = {"volumes": mounts, "x-mounted-files": {"/server.py": "0123abcd"}}
+    stored_compose_file(folder).parent.mkdir(parents=True)
+    stored_compose_file(folder).write_text(json.dumps({"services": {"n1": service, "n2": service}}))
+    folder.repro.write_text("")
+    bug_report.write(folder, checker.check(recording.events, ["asserted"]).to_dict(), recording.events)
+    counts = {"/server.py": 1, "0123abcd": 1, "/plugins": 1, "/scratch": 0, "private": 0}
+    assert {text: folder.issue.read_text().count(text) for text in counts} == counts
 
 
 def test_a_cut_off_leader_s_late_renewal_is_no_mistake_of_the_client():
