@@ -25,6 +25,12 @@ def command(arguments: Sequence[str]) -> str:
     return " ".join(map(quoted, [*_program(), *arguments]))
 
 
+def in_store(arguments: Sequence[str], store: Path) -> str:
+    """Return a quoted shell command that names its store, unless that is the default one."""
+    elsewhere = [] if store.absolute() == Path("store").absolute() else ["--store", str(store)]
+    return command([*arguments, *elsewhere])
+
+
 def is_command() -> bool:
     """Return whether Fencepost is running as the main program rather than as a library."""
     started = Path(sys.argv[0])

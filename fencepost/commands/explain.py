@@ -100,6 +100,8 @@ def explain(
     console.print()
     for paragraph in explanation.meaning:
         console.print(paragraph, style="dim", highlight=False)
+    if (issue := RunFolder(run).issue).is_file():
+        bug_entry.show(["", indented(f"For an issue tracker: {issue}")], console)
     raise Finished(Exit.VIOLATED)
 
 

@@ -20,7 +20,7 @@ from checker.severity import is_safety
 from checker.timeline import NANOSECONDS
 from fencepost import audit_folder, vocabulary
 from fencepost.atomic_files import write_json
-from fencepost.command_hints import NAME, command
+from fencepost.command_hints import NAME, command, in_store
 from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.diagnosis.frames import Source
 from fencepost.report import log_lines
@@ -216,8 +216,7 @@ def replay_command(target: str, store: Path, path: Path | None = None) -> str:
     """
     if audit_folder.is_store(store):
         return command(["repro", str(path or target)])
-    elsewhere = [] if store.absolute() == Path("store").absolute() else ["--store", str(store)]
-    return command(["repro", target, *elsewhere])
+    return in_store(["repro", target], store)
 
 
 def show(lines: Iterable[str], console: Console) -> None:

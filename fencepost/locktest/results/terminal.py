@@ -15,6 +15,7 @@ from checker.run_warnings import message_kind
 from checker.severity import harm_of, headline, worst_first
 from cluster.plurals import counted
 from fencepost import vocabulary
+from fencepost.command_hints import in_store
 from fencepost.findings import accepted
 from fencepost.locktest.results import bug_entries, coverage
 from fencepost.locktest.results.result import CaseResult, Failure, KnownLimit, LockTestResult, State
@@ -69,7 +70,8 @@ def details(result: LockTestResult, *, verbose: bool = False, with_bugs: bool = 
         yield from wrapped("Coverage: ", coverage.sentence(result.coverage))
     if any(not part.tolerated and not part.promise for part in result.parts):
         where = "--accepted" if result.search is None else "in a suite"
-        yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` ({where})"
+        explain = in_store(["explain", "ID"], Path(result.folder).parent.parent)
+        yield indented(f"Next:   `{explain}`, or accept it with `{accepted.line('ID')}` ({where})")
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
     yield from _verdict(result)
 

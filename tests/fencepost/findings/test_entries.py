@@ -1,14 +1,18 @@
 """Recorded locks give one entry for each bug, and every report shows that entry."""
 
 import html
+import shlex
 from dataclasses import replace
+from pathlib import Path
 from unittest import mock
 
 import pytest
 import yaml
+from msgspec import structs
 
 from fencepost.findings import storage
 from fencepost.findings.lock_tests import FailureRecord
+from fencepost.locktest.results import terminal
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
@@ -56,6 +60,15 @@ def test_every_report_has_the_line_the_cause_and_the_fix(any_owner, tmp_path):
     for text in (explained, *(html.unescape(file.read_text()) for file in files)):
         assert all(part in text for part in (statement, entry.where[0], entry.cause, entry.fix)), text
     assert files[0].read_text().count("<failure") == 1
+    assert str(tmp_path / "findings" / finding.id / "issue.md") in explained
+
+
+def test_the_suggested_explain_names_a_store_that_is_not_the_default(tmp_path):
+    result = replay.replayed("any-owner", tmp_path)
+    for store, options in (("store", []), ("my runs", ["--store", "my runs"])):
+        moved = structs.replace(result, folder=str(Path(store, "lock", "today")))
+        (line,) = (line for line in terminal.details(moved) if line.startswith("Next:"))
+        assert shlex.split(line.split("`")[1])[1:] == ["explain", "ID", *options]
 
 
 def test_a_finding_s_page_has_its_place_then_its_replay_and_one_story(any_owner, tmp_path):
