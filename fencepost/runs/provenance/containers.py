@@ -165,13 +165,15 @@ def settings(run: RunFolder) -> list[tuple[str, str, str]]:
 
 
 def host_mounts(run: RunFolder) -> list[tuple[str, str | None]]:
-    """Return each path at which a service mounts something of the host, with its digest. A directory has none."""
+    """Return the name of each file or directory of the host that a service mounts, and its digest if it has one."""
     found = []
     with contextlib.suppress(OSError, yaml.YAMLError, yaml_parsing.LimitError, TypeError, KeyError, AttributeError):
         yaml_parsing.require_limits(content := stored_compose_file(run).read_bytes())
         for service in yaml.safe_load(content)["services"].values():
-            targets = (str(mount["target"]) for mount in service["volumes"] if mount["type"] == "bind")
-            found += [(target, service.get(MOUNTED, {}).get(target)) for target in targets]
+            for mount in service["volumes"]:
+                if mount["type"] == "bind":
+                    name = Path(mount.get("source", "")).name or str(mount["target"])  # `.` has no name
+                    found.append((name, service.get(MOUNTED, {}).get(mount["target"])))
     return found
 
 

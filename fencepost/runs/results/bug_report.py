@@ -192,7 +192,9 @@ def _lines(
     folder: RunFolder, entry: BugEntry, told: explanation.Explanation, results: Mapping[str, Any]
 ) -> Iterator[str]:
     subject, recorded = folder.subject(), folder.recorded()
-    title = f"{subject.release}: {entry.title}" if subject else entry.title
+    mounts = _mounts(folder)
+    # With mounts, the image may be only the runtime of the user's own server.
+    title = f"{subject.release}{' with mounted files' * bool(mounts)}: {entry.title}" if subject else entry.title
     library = folder.section("library")
     if subject and subject.kind == "package" and library.get("shipped") is False:
         title = f"{library.get('name')} with {title}"  # the package may only be the driver of the user's own lock
@@ -207,7 +209,7 @@ def _lines(
         "Tested": subject and subject.label,
         "Commit": subject and subject.commit,
         "SHA-256": subject and subject.sha256,
-        "Mounted from the host": _mounts(folder),
+        "Mounted from the host": mounts,
         "Server": folder.section("system").get("version"),
         "Client": _client_version(folder),
         "Clients' Python": folder.section("library").get("python"),
@@ -245,7 +247,7 @@ def _promises(folder: RunFolder) -> Iterator[str]:
 def _mounts(folder: RunFolder) -> str:
     """Return what the containers took from the host. It may be the code under test, which no image's ID covers."""
     mounts = containers.host_mounts(folder)
-    return ", ".join(dict.fromkeys(f"{target} ({digest})" if digest else target for target, digest in mounts))
+    return ", ".join(dict.fromkeys(f"{name} ({digest})" if digest else name for name, digest in mounts))
 
 
 def _client_version(folder: RunFolder) -> str:

@@ -115,13 +115,13 @@ def test_a_replica_that_stays_behind_is_one_entry_with_its_own_log(tmp_path):
 def test_an_issue_names_what_the_image_does_not_contain(tmp_path):
     recording, folder = recorded_clusters.load("etcd-12535"), RunFolder(tmp_path)
     types = {"/server.py": "bind", "/plugins": "bind", "/scratch": "volume"}
-    mounts = [{"type": type, "source": "/home/private", "target": target} for target, type in types.items()]
+    mounts = [{"type": type, "source": f"/home/private{target}", "target": target} for target, type in types.items()]
     service = {"volumes": mounts, "x-mounted-files": {"/server.py": "0123abcd"}}
     stored_compose_file(folder).parent.mkdir(parents=True)
     stored_compose_file(folder).write_text(json.dumps({"services": {"n1": service, "n2": service}}))
     folder.repro.write_text("")
     bug_report.write(folder, checker.check(recording.events, ["asserted"]).to_dict(), recording.events)
-    counts = {"/server.py": 1, "0123abcd": 1, "/plugins": 1, "/scratch": 0, "private": 0}
+    counts = {"server.py": 1, "0123abcd": 1, "plugins": 1, "scratch": 0, "private": 0}
     assert {text: folder.issue.read_text().count(text) for text in counts} == counts
 
 
