@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import webbrowser
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -22,6 +22,7 @@ from fencepost.exits import Exit, Finished, UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
 from fencepost.locktest.results import result
+from fencepost.locktest.results.verdict import decide
 from fencepost.report import bug_entry, explanation_text, timeline_drawing
 from fencepost.report import explanation as story
 from fencepost.run_folder import RunFolder
@@ -69,7 +70,7 @@ def explain(
     violations = story.in_reading_order(results, claim)
     if not violations:
         what = "no check failed" if claim is None else f"{claim} was not violated"
-        make_console(as_json).print(f"{run}: {what}", markup=False)
+        bug_entry.show([indented(f"{run}: {what}"), *_undecided(results, claim)], make_console(as_json))
         raise Finished(Exit.VALID)
     if number > len(violations):
         raise UserError(f"--finding: found {number}; expected at most {len(violations)}, the number of violations")
@@ -101,8 +102,16 @@ def explain(
     for paragraph in explanation.meaning:
         console.print(paragraph, style="dim", highlight=False)
     if (issue := RunFolder(run).issue).is_file():
-        bug_entry.show(["", indented(f"For an issue tracker: {issue}")], console)
+        bug_entry.show(["", indented(f"For an issue tracker: {issue.resolve()}")], console)
     raise Finished(Exit.VIOLATED)
+
+
+def _undecided(results: checker.Results, claim: str | None) -> Iterator[str]:
+    """Yield the first reason of each check without a verdict. Otherwise "no check failed" would read as a pass."""
+    for name, checked in results.claims.items():
+        doubts = [one for one in checked.findings if one.verdict is checker.Verdict.UNKNOWN]
+        if doubts and claim in (None, name):
+            yield indented(f"Undecided: {name}: {vocabulary.with_adapter_names(doubts[0].message)}")
 
 
 def _failure(
@@ -115,9 +124,12 @@ def _failure(
     """
     failures = test.failures if claim is None else [failure for failure in test.parts if failure.claim == claim]
     if not failures:
-        make_console(as_json).print(
-            f"{folder}: the test has no matching failure; its verdict is {test.verdict}", markup=False
-        )
+        what = "no failure" if claim is None else f"no failure of {claim}"
+        lines = [f"{folder}: the test has {what}; its verdict is {test.verdict}"]
+        for gap in decide(test).gaps:
+            where = f" (in {folder / gap.case.folder})" if gap.case and gap.case.folder else ""
+            lines.append(f"Undecided: {vocabulary.plain(gap.reason)}{where}")
+        bug_entry.show(map(indented, lines), make_console(as_json))
         raise Finished(Exit.VALID)
     if number > len(failures):
         raise UserError(f"--finding: found {number}; expected at most {len(failures)}, the number of failures")

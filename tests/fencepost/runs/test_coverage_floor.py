@@ -123,6 +123,7 @@ def test_a_fault_that_never_came_misses_the_floor(project):
     run = fencepost("run", "never-came.yaml", cwd=project)
     assert run.returncode == 3
     assert "no kill fault took effect: the run ended before the fault's `when` trigger fired" in run.stdout
+    assert "no kill fault took effect" in fencepost("explain", cwd=project).stdout
 
 
 @pytest.mark.parametrize(

@@ -450,6 +450,7 @@ def test_a_period_that_is_cut_off_is_overdue_only_if_its_current_wait_is(model, 
     result, _ = fuzz(model, tmp_path / "store", cut_off=(".1", cut_off_s))
     assert result["exit_code"] == code
     assert EXPIRY in result["not_tested"]
+    assert ("search.1.1" in typed.fencepost("explain", result["folder"]).stdout) == bool(code)
 
 
 @pytest.mark.slow
