@@ -207,7 +207,7 @@ class Replay:
 
     @property
     def untried_assignments(self) -> str:
-        return f"the report names nodes, not roles, and {self.untried} of {self.situations} assignments did not run"
+        return f"the bug may need certain nodes, and {self.untried} of {self.situations} choices of nodes did not run"
 
     def _count(self, shown: Shown) -> int:
         return sum(trial.shown is shown for trial in self.trials)

@@ -78,7 +78,7 @@ def caveats(replay: Replay) -> Iterator[str]:
     if replay.bug is None or replay.result is not Result.NOT_REPRODUCED:
         return
     if replay.evidence is not None and replay.clean < (needed := replay.evidence.runs_left(Risk.ONCE) or 0):
-        yield f"so few runs may miss this bug; it needs --times {needed}"
+        yield f"so few runs may miss this bug; it needs --times {max(needed, replay.situations)}"
     if not reports.evidence(replay.outcomes[0].scenario, replay.bug).failures:
         yield "this file has no recorded failure; it shows a fix only if it fails on the code that has the bug"
     if replay.untried:
