@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import re
 
 import pytest
 
@@ -9,7 +10,7 @@ from checker import Finding, Verdict
 from fencepost import run_or_test
 from fencepost.diagnosis import first_violations
 from fencepost.report import bug_entry
-from fencepost.scenario import load
+from fencepost.scenario import fault_plan, load
 from tests.fencepost.replays import outcomes
 from tests.fencepost.replays.outcomes import CRASHED, DOUBTED, EXEMPTED, LOST, MISSED, PASSED, STUCK
 from tests.fencepost.typed import fencepost
@@ -100,6 +101,17 @@ def test_a_wrong_rate_is_refused(repro, seen):
 def test_times_gives_the_number_of_runs(repro, runs, code):
     done, calls = repro(runs, "--times", 2)
     assert (done.returncode, len(calls)) == (code, 2)
+
+
+def test_the_advised_number_of_runs_covers_every_choice_of_nodes(repro, tmp_path, monkeypatch):
+    monkeypatch.setattr(fault_plan, "has_leader", lambda _: False)  # a probe would choose the nodes
+    repro([PASSED])
+    steps = [{"client": client, "node": role, "do": "acquire"} for client, role in enumerate(("old", "new"))]
+    story = {"nodes": 3, "roles": {"old": "one", "new": "one"}, "workload": {"steps": steps}}
+    bug = {"bug": "lost grant", "checks": [outcomes.CHECK], "seen": "3 of 3"}
+    (tmp_path / "repro.yaml").write_text(json.dumps({**story, "reproduces": bug}))
+    done = fencepost("repro", "repro.yaml", "--times", 1, cwd=tmp_path)
+    assert re.findall(r"--times (\d+)", done.stdout) == ["6"], done
 
 
 @pytest.mark.parametrize(("check", "code"), [("crashes", 0), ("told", 3)])
