@@ -7,6 +7,10 @@ from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+import msgspec
+
+from checker.details import Details
+
 EXIT_VALID = 0
 EXIT_INVALID = 1
 EXIT_UNKNOWN = 2
@@ -154,6 +158,15 @@ class Finding:
     operations: tuple[CitedOperation, ...] = ()
     faults: tuple[Fault, ...] = ()
     data: Mapping[str, Any] = field(default_factory=dict)
+
+    @property
+    def headline(self) -> str:
+        """The first line of the message."""
+        return self.message.partition("\n")[0]
+
+    @property
+    def details(self) -> Details:
+        return msgspec.convert(self.data, Details)
 
     def to_dict(self) -> dict[str, Any]:
         return {

@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from checker import details
 from checker.verdict import Finding, Results
 
 _NOTHING: dict[str, Any] = {"claims": {}, "operations": {}, "coverage": {}, "seconds": 0.0}
@@ -49,10 +50,13 @@ def finding_of(document: Finding | Mapping[str, Any], claim: str = "") -> Findin
     """Return a finding of `claim`, given in the form that it has in `results.json`. Raises msgspec.ValidationError."""
     if isinstance(document, Finding):
         return document
+    data = document.get("data") or {}
+    if data == {"kind": "failure"}:  # 0.3.0 and earlier had its term or time only in the message
+        data = details.of_failure(str(document.get("message")))
     parts = {
         "operations": [{**_OPERATION, **one} for one in _objects(document, "operations")],
         "faults": [{**_FAULT, **one} for one in _objects(document, "faults")],
-        "data": document.get("data") or {},
+        "data": data,
     }
     return msgspec.convert({**_UNDECIDED, "claim": claim, "message": "", **document, **parts}, Finding)
 

@@ -19,6 +19,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 
+from checker import details
 from checker.claims import replica_digests
 from checker.claims.log_replay import Replay, RuleViolation
 from checker.committed_log import Applied, CommittedLog, Evidence
@@ -53,7 +54,7 @@ def check(
         return ClaimResult(Verdict.UNKNOWN, (Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "no-evidence"}),))
     log: _Log = {}
     findings = [
-        Finding(CLAIM, Verdict.INVALID, f"broken invariant: {failure}", data={"kind": "failure"})
+        Finding(CLAIM, Verdict.INVALID, f"broken invariant: {failure}", data=details.of_failure(failure))
         for failure in evidence.failures
     ]
     findings += _disagreements(evidence, log, narrator)

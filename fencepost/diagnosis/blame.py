@@ -64,8 +64,9 @@ class Blame(Exchanges):
         super().__init__(history, wire, clients)
         self.on_files = on_files or any(record.file for record in wire)
         self.finding = finding
+        self.details = finding.details
         self.promises = promises
-        self.stale_token = bool(finding.data.get("stale_token"))
+        self.stale_token = self.details.stale_token
         cited = {one.index for one in finding.operations}
         #: The calls that the finding cites, in the order in which they ended.
         self.cited = sorted((one for one in history.operations if one.index in cited), key=end_of)
@@ -171,7 +172,7 @@ class Blame(Exchanges):
     @property
     def outwaited_lease(self) -> bool:
         """Whether the overlap would be none if a fixed lease counted from the start of its acquire."""
-        if self.overlap is None or self.finding.data.get("endless") or self.finding.data.get("renewals"):
+        if self.overlap is None or self.details.endless or self.details.renewals:
             return False
         holder, rival = self.overlap
         return holder.lease_ns is not None and start_of(holder) + holder.lease_ns < self.decided(rival)
@@ -192,7 +193,7 @@ class Blame(Exchanges):
         expiry = start_of(holder) + holder.lease_ns
         outlasted = bool(self.refusals) and self.held_until > expiry + _EXPIRY_LAG_NS
         # After a wait of more than a lease, any loss would fit, and a session has many other ways to end.
-        vague = expiry < granted and self.finding.data.get("endless")
+        vague = expiry < granted and self.details.endless
         fits = expiry < self.decided(rival) < granted + holder.lease_ns - ROUNDING_NS
         return holder if fits and not outlasted and not vague else None
 
@@ -203,10 +204,9 @@ class Blame(Exchanges):
         The checker names the first that began so late. An earlier one whose write was still under way has given the
         lock back to its old holder, and then even a careful renewal succeeds.
         """
-        data = self.finding.data
-        if (position := data.get("late_renewal")) is None:
+        if (position := self.details.late_renewal) is None:
             return None
-        cited = [one for one in self.history.operations if one.index in (*data.get("renewals", ()), position)]
+        cited = [one for one in self.history.operations if one.index in (*self.details.renewals, position)]
         lost = OPEN if self.overlap is None else self.decided(self.overlap[1])
         overtaken = (one for one in cited if any((self.arrival(write) or 0) > lost for write in self.writes(one)))
         return next(overtaken, next(reversed(cited), None))

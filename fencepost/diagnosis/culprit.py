@@ -96,7 +96,7 @@ def _of_overlap(blame: Blame, holder: Operation, rival: Operation) -> Culprit | 
         return None
     if any(_overrides(blame, rival, refusal) for refusal in blame.refusals):
         return Culprit(rival)
-    if blame.faults or blame.finding.data.get("beside"):  # any of several holders may have lost its permit
+    if blame.faults or blame.details.beside:  # any of several holders may have lost its permit
         return None
     if not blame.refusals:  # if it took long, the lock may have expired meanwhile
         return Culprit(rival) if end_of(rival) - end_of(holder) < ROUNDING_NS else None
@@ -107,7 +107,7 @@ def _of_overlap(blame: Blame, holder: Operation, rival: Operation) -> Culprit | 
         if (write := next(filterfalse(blame.changed_nothing, reversed(sent)), None)) is None:
             return None
         return Culprit(blame.sender(write), write, "the holder's last write before it lost the lock")
-    return None if blame.finding.data.get("endless") else Culprit(holder, why="whose lease ended early")
+    return None if blame.details.endless else Culprit(holder, why="whose lease ended early")
 
 
 def _overrides(blame: Blame, grant: Operation, refusal: Operation) -> bool:

@@ -7,12 +7,12 @@ further violations. Their evidence points to the wrong call. So the first violat
 from __future__ import annotations
 
 import math
-import re
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 
 from checker import Finding
 from checker.claims import asserted, log_messages, replica_digests
+from checker.details import Details
 from checker.history import Event
 from checker.severity import is_safety, worst_first
 from checker.timeline import NANOSECONDS
@@ -20,40 +20,39 @@ from checker.timeline import NANOSECONDS
 
 def shown_s(finding: Finding) -> float:
     """Return when (s) the history had shown a violation; infinity if it is about the whole run."""
-    ends_s = (call.invoked_s if call.completed_s is None else call.completed_s for call in finding.operations)
-    recorded = "read_s" if finding.claim == log_messages.CLAIM else "exited_s"
-    return float(max(ends_s, default=finding.data.get(recorded, math.inf)))
+    if finding.operations:
+        return max(call.invoked_s if call.completed_s is None else call.completed_s for call in finding.operations)
+    time_s = finding.details.read_s if finding.claim == log_messages.CLAIM else finding.details.exited_s
+    return math.inf if time_s is None else time_s
 
 
 def shown_at(finding: Finding, events: Sequence[Event]) -> int:
     """Return the position at which a history had shown a violation; its last if that is about the whole run."""
-    data, last = finding.data, len(events) - 1
+    details, last = finding.details, len(events) - 1
     if finding.operations:
         return min(last, max(call.end or call.index for call in finding.operations))
-    if (time_s := _recorded_s(finding)) is not None:
+    if (time_s := _recorded_s(details)) is not None:
         return max(0, bisect_right(events, time_s, key=lambda event: event.time / NANOSECONDS) - 1)
-    if term := re.search(r" led term (\d+)", finding.message):  # a node's own record of an election has no time
+    if details.term is not None:  # a node's own record of an election has no time
         leaders = (event for event in events if event.f == "leader")
-        return next((one.index for one in leaders if ((one.value or {}).get("term") or 0) > int(term[1])), last)
-    # The index of `agreement` is one of the nodes' log.
-    return last if finding.claim == replica_digests.CLAIM else min(last, int(data.get("index", last)))
+        return next((one.index for one in leaders if ((one.value or {}).get("term") or 0) > details.term), last)
+    if finding.claim == replica_digests.CLAIM or details.index is None:
+        return last
+    return min(last, details.index)
 
 
 def has_time(finding: Finding) -> bool:
     """Return whether `shown_at` is the moment of a violation, and not only one by which it had happened."""
-    is_of_event = "index" in finding.data and finding.claim != replica_digests.CLAIM
-    return bool(finding.operations) or is_of_event or _recorded_s(finding) is not None
+    details = finding.details
+    is_of_event = details.index is not None and finding.claim != replica_digests.CLAIM
+    return bool(finding.operations) or is_of_event or _recorded_s(details) is not None
 
 
-def _recorded_s(finding: Finding) -> float | None:
+def _recorded_s(details: Details) -> float | None:
     """Return when (s) a node showed a violation that no call did, if that is known."""
-    data = finding.data
-    if applied_ns := [entry["at_ns"] for entry in data.get("entries", ()) if entry["at_ns"] is not None]:
-        return float(max(applied_ns) / NANOSECONDS)
-    if data.get("kind") == "failure" and (failed := re.search(r" at (\d+\.\d+) s", finding.message)):
-        return float(failed[1])
-    time_s: float | None = data.get("read_s", data.get("exited_s"))
-    return time_s
+    if applied_ns := [entry.at_ns for entry in details.entries if entry.at_ns is not None]:
+        return max(applied_ns) / NANOSECONDS
+    return next((time_s for time_s in (details.failed_s, details.read_s, details.exited_s) if time_s is not None), None)
 
 
 def share_a_call(finding: Finding, other: Finding) -> bool:

@@ -110,7 +110,7 @@ def _unreplicated_grant(blame: Blame) -> str | None:
     if blame.overlap is None or dead_nodes.false_grant(blame):
         return None
     first, second = blame.overlap
-    if blame.finding.data.get("endless") and end_of(second) - end_of(first) > (first.lease_ns or 0):
+    if blame.details.endless and end_of(second) - end_of(first) > (first.lease_ns or 0):
         return None  # the holder's renewals, or its session, may have failed
     for fault in blame.faults:
         down = first.end < fault.start < second.end and (fault.healing is None or second.end < fault.healing)

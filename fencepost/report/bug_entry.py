@@ -87,6 +87,11 @@ class BugEntry:
     evidence: tuple[Evidence, ...] = ()
     #: The other failed checks that this entry explains.
     covers: tuple[str, ...] = ()
+    #: History indexes: the call with the wrong answer, the failed calls of an outage, or else the event that shows it.
+    wrong: tuple[int, ...] = ()
+    #: The calls that are a violation together, and their clients.
+    cited: tuple[int, ...] = ()
+    clients: tuple[int, ...] = ()
 
     @property
     def kind(self) -> str:

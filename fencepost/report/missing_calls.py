@@ -33,7 +33,7 @@ _CLAIMS = frozenset((*EXCLUSION, linearizable.CLAIM, leases.CLAIM)) - {sole_hold
 
 def of(claim: str, finding: Finding, cited: Collection[int], view: HistoryView) -> set[int]:
     """Return the indexes of the calls that must be added to the `cited` ones for them to violate the claim."""
-    if claim not in _CLAIMS or not finding.operations or finding.data.get("kind") == "late":
+    if claim not in _CLAIMS or not finding.operations or finding.details.kind == "late":
         return set()
     own = [one for one in view.operations if one.index in cited]
     faults = [event for event in view.events if event.process == NEMESIS]

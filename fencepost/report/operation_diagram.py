@@ -41,7 +41,7 @@ def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
     """
     cited = {operation.index: operation.token for operation in finding.operations}
     tokens = set(cited.values()) - {None}
-    renewals = [call for call in pair(events) if call.invoke.index in finding.data.get("renewals", ())]
+    renewals = [call for call in pair(events) if call.invoke.index in finding.details.renewals]
     cited = {call.invoke.index: None for call in renewals} | cited
     first = min(cited, default=0)
     last = max((operation.end or operation.index for operation in finding.operations), default=len(events) - 1)

@@ -177,7 +177,7 @@ def diagram(
     indexes = {one.index for one in finding.operations}  # a finding about tokens may span keys, and then has none
     calls = [call for call in seen.calls if call.invoke.key == key or call.invoke.index in indexes]
     start, end = _period(finding, calls, None if culprit is None else seen.call(culprit))
-    if finding.data.get("kind") == OUTAGE:
+    if finding.details.kind == OUTAGE:
         start = nodes.cluster.lead_up_ns(start)
     grants = [one for one in view.grants if one.key == key and one.start <= end and one.believed >= start]
     holds = [hold for one in grants for hold in _holds(one, grants, finding, seen, view)]
@@ -228,7 +228,7 @@ def _period(finding: Finding, calls: Sequence[Call], at_fault: Call | None) -> t
         start = granted[-CONTEXT_CALLS - 1]
     if at_fault is not None and at_fault in calls:
         start = min(start, at_fault.invoke.time)
-    needed = {*finding.data.get("renewals", ()), finding.data.get("late_renewal")}
+    needed = {*finding.details.renewals, finding.details.late_renewal}
     renewed = (call.completion.time for call in calls if call.invoke.index in needed and call.completion is not None)
     return start, max([(_last_s(finding) + 1e-6) * NANOSECONDS, *renewed])
 
@@ -289,8 +289,8 @@ def _holds(
     for renewal in grant.renewals:
         if renewal.outcome == "ok" and renewal.completion is not None:
             asked, answered, lease = renewal.invoke.time, renewal.completion.time, renewal.lease_ns or lease
-            if renewal.index == finding.data.get("late_renewal"):
-                yield _Hold(lane, start, round(finding.data["lease_ended_s"] * NANOSECONDS), _LEASE_ENDS)
+            if renewal.index == finding.details.late_renewal:
+                yield _Hold(lane, start, round((finding.details.lease_ended_s or 0) * NANOSECONDS), _LEASE_ENDS)
                 start = answered
     calls = (one for one in seen.calls if (one.invoke.f, one.invoke.key) == ("release", grant.key))
     release = next((one for one in calls if one.invoke.time >= end and seen.client(one.invoke.process) == lane), None)

@@ -86,8 +86,9 @@ def _moments(history: History, results: Results) -> Iterator[int]:
 def _times_of(finding: Finding, times: dict[int, int]) -> Iterator[int]:
     for call in (*finding.operations[:CALLS_MAX], *finding.operations[-CALLS_MAX:]):
         yield from (round(at_s * 1e9) for at_s in (call.invoked_s, call.completed_s) if at_s is not None)
-    yield from (round(finding.data[key] * 1e9) for key in ("exited_s", "read_s") if key in finding.data)
-    events = (finding.data.get("index"), *(fault.start for fault in finding.faults[-CALLS_MAX:]))
+    details = finding.details
+    yield from (round(time_s * 1e9) for time_s in (details.exited_s, details.read_s) if time_s is not None)
+    events = (details.index, *(fault.start for fault in finding.faults[-CALLS_MAX:]))
     yield from (times[index] for index in events if index in times)
 
 

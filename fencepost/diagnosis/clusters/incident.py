@@ -53,6 +53,7 @@ class Incident:
         self.used_cluster = used_cluster
         self.needs_its_faults = needs_its_faults
         self.finding = finding
+        self.details = finding.details
         self.cluster = cluster
         indexes = {call.index for call in finding.operations}
         cited = (call for call in cluster.history.operations if call.index in indexes)
@@ -164,8 +165,7 @@ class Incident:
         calls = self.cluster.history.by_key[grant.key]
         if any(_may_have_freed(call, grant, answer) for call in calls):
             return False
-        data = self.finding.data
-        if [grant.index, answer.index] == data.get("operations", [])[-2:] and "late_renewal" not in data:
+        if (grant.index, answer.index) == self.details.operations[-2:] and self.details.late_renewal is None:
             return True  # the checker knows more about when a waiter's lease began
         own = calls_by_grant(calls, ("renew",)).get(grant.index, ())
         leased = max((grant, *(call for call in own if call.outcome == "ok" and call.end < answer.end)), key=_position)

@@ -10,10 +10,10 @@ from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 
 def describe(finding: Finding, cluster: Cluster) -> Diagnosis:
     """Name the faults before the line. Its message is part of the name, since each message is a bug of its own."""
-    data, faults = finding.data, finding.faults
-    node = cluster.named(data["node"])
+    details, faults = finding.details, finding.faults
+    node = cluster.named(str(details.node))
     return Diagnosis(
-        f"logged error: {data['kind']}",
-        f'{node} logged "{data["text"]}"',
+        f"logged error: {details.kind}",
+        f'{node} logged "{details.text}"',
         wording.when(faults, cluster) or "before any fault of this run",
     )

@@ -17,7 +17,7 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
     if not is_safety(incident.finding.claim):
         return None
     cluster = incident.cluster
-    late = (call for call in cluster.history.operations if call.index == incident.finding.data.get("late_renewal"))
+    late = (call for call in cluster.history.operations if call.index == incident.details.late_renewal)
     served = ((call, node) for call in (*incident.cited, *late) if (node := lone_server(call, incident)) is not None)
     call, node = next(served, (None, None))
     if call is None or node is None:

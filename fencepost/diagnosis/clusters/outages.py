@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import re
-
+from checker import panics
 from checker.claims import availability, node_exits, progress, recovery
 from checker.history import OPEN, Operation
 from checker.operations import is_answered
@@ -15,36 +14,54 @@ from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_failure, is_grant
 
 _CLAIMS = (availability.CLAIM, progress.CLAIM, recovery.CLAIM)
-#: How a readiness probe that failed describes a node without a process.
-_DEAD = re.compile(r"^(\S+) is dead\b", re.MULTILINE)
 
 
 def late(incident: Incident) -> Diagnosis | None:
     """A lease did end, or the service did return, but later than it promises."""
-    data = incident.finding.data
-    if "slow" not in data:
-        return None
-    return Diagnosis(f"late {data['slow']}", data["measured"], hint=data["advice"])
+    details = incident.details
+    return Diagnosis(f"late {details.slow}", details.measured, hint=details.advice) if details.slow else None
 
 
 def node_died_at_restart(incident: Incident) -> Diagnosis | None:
-    cluster, data = incident.cluster, incident.finding.data
-    if incident.finding.claim == node_exits.CLAIM and data.get("kind") == "restart":
-        node, dead_s = data["node"], data["exited_s"]
-        how = ": " + incident.finding.message.partition("\n")[0].partition(": ")[2]
-    elif incident.finding.claim == recovery.CLAIM and (dead := _DEAD.search(data.get("error") or "")):
-        node, dead_s, how = dead[1], cluster.seconds(data["index"]), ""
-    else:
+    cluster = incident.cluster
+    if (death := _death(incident)) is None:
         return None
+    node, dead_s = death
     own = [fault for fault in cluster.faults if node in fault.targets and restarts(fault) and fault.start_s < dead_s]
     if not own:
         return None
     return Diagnosis(
         "node did not rejoin",
-        f"{node} did not stay up after its restart{how}",
+        f"{node} did not stay up after its restart{_last_words(node, dead_s, cluster)}",
         wording.when(own[-1:], cluster),
         node=node,
     )
+
+
+def _death(incident: Incident) -> tuple[str, float] | None:
+    """Return the node whose exit is the violation, or that failed the readiness probe after one, with the time (s)."""
+    cluster, details = incident.cluster, incident.details
+    if incident.finding.claim == node_exits.CLAIM and details.kind == "restart":
+        return str(details.node), details.exited_s or 0
+    if incident.finding.claim != recovery.CLAIM or details.index is None:
+        return None
+    missing = {node for probe in cluster.timeline.ready if probe.index == details.index for node in probe.missing}
+    for event in reversed(cluster.exits(details.index)):
+        node = str((event.value or {}).get("node"))
+        restarts_since = [one for one in cluster.between(event.index, details.index) if event.index < one.start]
+        if node in missing and node not in cluster.restarted(restarts_since, details.index):
+            return node, cluster.seconds(details.index)
+    return None
+
+
+def _last_words(node: str, dead_s: float, cluster: Cluster) -> str:
+    """Return how a node's last process ended, and its panic or last line; nothing if the run did not record that."""
+    own = [one for one in cluster.exits(OPEN) if (one.value or {}).get("node") == node]
+    earlier = [event for event in own if event.time / NANOSECONDS <= dead_s]
+    how, _, log = str((earlier[-1].value or {}).get("says") or "").partition("; ") if earlier else ("", "", "")
+    lines = log.split("\n")[1:]
+    last = lines[panics.header(lines) or slice(-3, None)]
+    return f": {how}" * bool(how) + f"; it last logged: {' | '.join(map(str.strip, last))}" * bool(last)
 
 
 def node_stayed_out(incident: Incident) -> Diagnosis | None:
@@ -122,7 +139,7 @@ def _has_granted_since_last_fault(cluster: Cluster, last: Operation) -> bool:
 def no_leader(incident: Incident) -> Diagnosis | None:
     """A fault took out the leader, and from then on no other was seen and no lock was granted."""
     cluster, failed = incident.cluster, _failed_call(incident)
-    end = incident.finding.data.get("index") if failed is None else (failed.completion or failed.invoke).index
+    end = incident.details.index if failed is None else (failed.completion or failed.invoke).index
     if not _is_of_nodes(incident) or end is None or (leader := cluster.leader_at(end)) is None:
         return None
     fault = _last_failure_of(leader, cluster, end)
@@ -157,7 +174,7 @@ def _may_lead_again(incident: Incident, fault: Fault, end: int) -> bool:
 
 def _is_of_nodes(incident: Incident) -> bool:
     """Return whether a violation is an outage, and not one of a few clients whose nodes served others."""
-    return incident.finding.claim in _CLAIMS and "clients" not in incident.finding.data
+    return incident.finding.claim in _CLAIMS and incident.details.clients is None
 
 
 def _failed_call(incident: Incident) -> Operation | None:

@@ -20,30 +20,30 @@ NAME = "replicas diverged"
 
 def diverged(incident: Incident) -> Diagnosis | None:
     """Name the faults since the nodes last agreed, and the node that differs from a majority. Either may be wrong."""
-    cluster, data = incident.cluster, incident.finding.data
-    if incident.finding.claim != replica_digests.CLAIM or len(set(data.get("nodes", ()))) < 2:
+    cluster, details = incident.cluster, incident.details
+    if incident.finding.claim != replica_digests.CLAIM or len(set(details.nodes)) < 2:
         return None
-    nodes = wording.listed(data["nodes"])
-    if "between" not in data:  # the logs were compared after the run
-        return Diagnosis(NAME, incident.finding.message.partition("\n")[0])
-    faults = cluster.between(*data["between"])
+    nodes = wording.listed(details.nodes)
+    if details.between is None:  # the logs were compared after the run
+        return Diagnosis(NAME, incident.finding.headline)
+    faults = cluster.between(*details.between)
     found = Diagnosis(
-        NAME, f"{nodes} have different states at position {data['position']}", wording.when(faults, cluster)
+        NAME, f"{nodes} have different states at position {details.position}", wording.when(faults, cluster)
     )
     rounds = (
-        taken for event, taken in replica_digests.rounds(cluster.history.events) if event.index == data["between"][1]
+        taken for event, taken in replica_digests.rounds(cluster.history.events) if event.index == details.between[1]
     )
-    pairs = (pair for taken in rounds for pair in taken.pairs() if _agree_at(data["position"], *pair))
+    pairs = (pair for taken in rounds for pair in taken.pairs() if _agree_at(details.position, *pair))
     agreeing = {reading.node for pair in pairs for reading in pair}
-    odd = set(data["nodes"]) - agreeing
+    odd = set(details.nodes) - agreeing
     if len(odd) != 1 or 2 * len(agreeing) <= cluster.size:
         return found
     (node,) = odd
-    summary = f"{cluster.named(node)} differs from {_listed(agreeing, cluster)} at position {data['position']}"
+    summary = f"{cluster.named(node)} differs from {_listed(agreeing, cluster)} at position {details.position}"
     return replace(found, summary=summary, node=node)
 
 
-def _agree_at(position: int, first: Reading, second: Reading) -> bool:
+def _agree_at(position: int | None, first: Reading, second: Reading) -> bool:
     return first.position == position and first.digest == second.digest
 
 
@@ -66,8 +66,8 @@ def stayed_behind(incident: Incident) -> Diagnosis | None:
 
 def answered_differently(incident: Incident) -> Diagnosis | None:
     """One node granted a held lock, while the checker's witness shows that other nodes still had the first grant."""
-    cluster, rival, witness = incident.cluster, incident.wrong, incident.finding.data.get("witness", {})
-    granting, refusing = witness.get("granted_by", ()), witness.get("refused_by", ())
+    cluster, rival, witness = incident.cluster, incident.wrong, incident.details.witness
+    granting, refusing = witness.granted_by, witness.refused_by
     if rival is None or not refusing or (node := cluster.contact(rival)) is None or node not in granting:
         return None
     if _is_divided(rival, cluster) or len(granting) > len(refusing):  # then the refusing node is the odd one

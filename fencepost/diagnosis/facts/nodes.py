@@ -86,12 +86,13 @@ def reports(finding: Finding, cluster: Cluster, start: int, end: int, suspect: s
         if start <= probe.index <= end and probe.missing:
             text = f"the readiness probe fails for {wording.listed(map(cluster.named, probe.missing))}"
             yield Fact(_ns(cluster.seconds(probe.index)), text, (probe.index,))
-    data = finding.data
-    if finding.claim == log_messages.CLAIM:
-        yield Fact(_ns(data["read_s"]), f"{cluster.named(data['node'])} logs: {data['text']}", (data["index"],))
+    details = finding.details
+    if finding.claim == log_messages.CLAIM and details.index is not None:
+        text = f"{cluster.named(str(details.node))} logs: {details.text}"
+        yield Fact(_ns(details.read_s or 0), text, (details.index,))
     rounds = list(replica_digests.rounds(cluster.history.events))
     for event, taken in rounds:
-        is_cited = event.index in data.get("between", ())
+        is_cited = event.index in (details.between or ())
         if is_cited or (event is rounds[-1][0] and suspect in taken.behind()):
             states = (f"{cluster.named(one.node)} at {one.position} ({one.digest[:8]})" for one in taken.readings)
             yield Fact(event.time, f"positions and digests: {', '.join(states)}", (event.index,))

@@ -40,7 +40,7 @@ def of_violation(
     is_outage = outage.is_outage(finding, decisive)
     is_of_one_lock = len({call.key for call in decisive}) == 1 and finding.key is not None
     on_lock = calls.on_locks(decisive, cluster, end) if is_of_one_lock or not is_outage else []
-    start = min((call.index for call in decisive), default=finding.data.get("between", [end - 1])[0])
+    start = min((call.index for call in decisive), default=(finding.details.between or [end - 1])[0])
 
     found = nodes.faults_and_leaders(cluster, start, end, decisive, on_lock)
     found += calls.facts(on_lock, decisive, cluster, Requests(wire, cluster), end, [fact.time for fact in found])
@@ -64,7 +64,7 @@ def stored_in(
 
 def _decisive(finding: Finding, cluster: Cluster, others: set[int]) -> list[Operation]:
     cited = (call.index for call in finding.operations)
-    indexes = {*cited, *finding.data.get("renewals", ()), finding.data.get("late_renewal"), *others}
-    proof = witness.proof_of(finding)
+    indexes = {*cited, *finding.details.renewals, finding.details.late_renewal, *others}
+    proof = finding.details.witness.events
     operations = cluster.history.operations
     return [call for call in operations if call.index in indexes or (call.index in proof and call.key == finding.key)]

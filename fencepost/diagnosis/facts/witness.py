@@ -14,14 +14,9 @@ from fencepost.diagnosis.facts.fact import Fact, repeats
 _RESULTS = {Answer.OK: "succeeded", Answer.REFUSED: "refused", Answer.ERROR: "outcome unknown"}
 
 
-def proof_of(finding: Finding) -> list[int]:
-    """Return the history indexes of the calls that prove a grant or its session alive, by clients or by a witness."""
-    return list(finding.data.get("witness", {}).get("events", ()))
-
-
 def facts(finding: Finding, cluster: Cluster, start: int) -> Iterator[Fact]:
     """Yield the witness's calls of the proof, and its other acquires of the violation's lock from a position on."""
-    proof = proof_of(finding)
+    proof = finding.details.witness.events
     lines: defaultdict[tuple[object, ...], list[Call]] = defaultdict(list)
     for call in calls_in(cluster.history.events[start : max(proof, default=0) + 1]):
         if call.position in proof or (call.f, call.key) == ("acquire", finding.key):

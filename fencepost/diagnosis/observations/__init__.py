@@ -20,10 +20,10 @@ from fencepost.diagnosis.observations.observation import Observation
 def observe(blame: Blame) -> Observation:
     """Return the first observation that the evidence supports, or an empty one."""
     found = _of_calls(blame) if blame.cited else None
-    data = blame.finding.data
-    if "slow" in data and not (found and found.hint):  # slow is not stuck, so no line is at fault
-        shown_as = recovery.CLAIM if data["slow"] == "recovery" else None
-        return Observation(data["measured"], data["advice"], shown_as=shown_as)
+    details = blame.details
+    if details.slow and not (found and found.hint):  # slow is not stuck, so no line is at fault
+        shown_as = recovery.CLAIM if details.slow == "recovery" else None
+        return Observation(details.measured, details.advice, shown_as=shown_as)
     return found or Observation()
 
 

@@ -35,7 +35,7 @@ _DEADLINE = "compute one deadline, and bound every sleep, retry and request by w
 
 def observe(blame: Blame) -> Observation | None:
     claim = blame.finding.claim
-    kind = blame.finding.data.get("kind")
+    kind = blame.details.kind
     call = blame.cited[-1]
     if kind == "late-answer":
         return _overrun(blame, call)

@@ -30,12 +30,12 @@ def _is_outage(blame: Blame, last: Operation) -> bool:
     """Return whether calls ended with errors after the faults, and not with refusals."""
     if blame.finding.claim != availability.CLAIM or last.error == HELD or last.outcome == "ok":
         return False
-    if blame.finding.data.get("kind") == minority_outages.KIND:
+    if blame.details.kind == minority_outages.KIND:
         return True
     healed = max(fault.end or fault.start for fault in blame.server_faults)
     asked = [call for call in blame.history.by_key[last.key] if healed < call.index <= last.index]
     unknown = (call for call in asked if call.outcome == "info" and call.reason is not Reason.STAGED)
-    return blame.finding.data.get("kind") == "keeps-failing" or not all(map(refused, unknown))
+    return blame.details.kind == "keeps-failing" or not all(map(refused, unknown))
 
 
 def _hint(blame: Blame, holder: Operation, rival: Operation, during: list[Fault]) -> str:
@@ -44,7 +44,7 @@ def _hint(blame: Blame, holder: Operation, rival: Operation, during: list[Fault]
     if during and all(traits(fault.kind).effect is Effect.SHIFTS_CLOCK for fault in blame.server_faults):
         hint = "measure leases on a monotonic clock, or declare the promise clock: wall"
         return hint if _shifts_used_up_lease(blame, holder, rival, during) else ""
-    endless = blame.finding.data.get("endless")
+    endless = blame.details.endless
     if endless and end_of(rival) - end_of(holder) > (holder.lease_ns or 0):
         return ""  # the holder's renewals, or its session, may have failed
     restarts = [fault for fault in during if fault.kind in (KILL, POWER_CUT, STOP) and holder.end < fault.start]

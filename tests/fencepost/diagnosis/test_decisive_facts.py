@@ -143,7 +143,7 @@ def test_a_dead_node_does_not_hide_that_only_one_kind_of_call_fails():
 
 def test_a_violation_without_a_time_is_placed_by_its_term_and_blames_no_fault():
     run = history(*FAILOVER, fault("pause", "n2", 20))
-    finding = checker.Finding("agreement", checker.Verdict.INVALID, "n2 and n3 both led term 1")
+    finding = checker.Finding("agreement", checker.Verdict.INVALID, "two leaders", data={"term": 1})
     cluster = Cluster.at(finding, run, PINNED)
     assert "pause" not in str(facts.of_violation(finding, cluster))
     assert "kill" not in run_entries.when(finding, cluster)
