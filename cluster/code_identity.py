@@ -100,6 +100,17 @@ class SupportsSubjects(Protocol):
         """Identify the code under test, most important first. Called before the start and again after the run."""
 
 
+@runtime_checkable
+class SupportsInstalledProgram(Protocol):
+    """A place whose nodes run a server that the user has installed on other machines. Its methods raise PlaceError."""
+
+    def installed_program(self) -> Subject | None:
+        """Identify the server's program there, except for its version; None if it was not found."""
+
+    def has_installed(self, artefact: Path) -> bool:
+        """Return whether every node's installation has this file or directory of this machine. Raises OSError."""
+
+
 def build_digests(components: Sequence[Subject]) -> tuple[str, str, str]:
     """Return three digests of all the code of a run. The code is unchanged if a stored digest equals any of them.
 

@@ -2,6 +2,9 @@
 
 look PORT SUDO              print the host's properties as JSON; SUDO "no" forbids sudo
 lay-out FOLDER RUN WHEEL    create the run directory; stdin has a one-line marker, then the wheel
+turn PORT                   wait until no other run has the port's turn, and keep it while stdin has heartbeats
+program NAME ARGUMENT...    print the version and the digests of an installed program as JSON
+has NAME                    print whether the program is installed with the files on stdin, which are JSON
 list FOLDER                 print the runs with leftover directories or processes as JSON
 end RUN                     kill the run's processes and remove its rules; print the failures as JSON
 pack FOLDER                 write the directory as a tar archive
@@ -15,11 +18,14 @@ It uses only the standard library.
 from __future__ import annotations
 
 import contextlib
+import errno
 import getpass
+import hashlib
 import json
 import os
 import platform
 import re
+import select
 import shutil
 import signal
 import socket
@@ -34,6 +40,14 @@ MARK = "mark.json"
 
 KILL_BUDGET_S = 5.0
 TOOL_BUDGET_S = 10.0
+#: Java programs take seconds to start.
+VERSION_BUDGET_S = 60.0
+
+#: The lines that `turn` prints.
+WAITING, TAKEN = "waiting", "taken"
+#: A turn ends after this long without a heartbeat.
+TURN_SILENCE_S = 60.0
+TURN_POLL_S = 0.1
 
 
 def look(port: int, may_sudo: bool) -> dict[str, object]:
@@ -152,6 +166,87 @@ def free(port: int) -> bool:
         except OSError:
             return False
     return True
+
+
+def turn(port: int) -> None:
+    """Bind the name that stands for the port once it is free, and keep it. See `cluster.places.ssh.turns`."""
+    state, heard = "", time.monotonic()
+    with socket.socket(socket.AF_UNIX) as sock:
+        while time.monotonic() - heard < TURN_SILENCE_S:
+            if state != TAKEN and (now := TAKEN if binds(sock, f"\0fencepost-turn-{port}") else WAITING) != state:
+                print(state := now, flush=True)
+            if select.select([0], [], [], TURN_POLL_S)[0]:
+                if not os.read(0, 4096):
+                    return
+                heard = time.monotonic()
+
+
+def binds(sock: socket.socket, name: str) -> bool:
+    try:
+        sock.bind(name)
+    except OSError as problem:
+        if problem.errno != errno.EADDRINUSE:
+            raise
+        return False
+    return True
+
+
+def program(name: str, arguments: list[str]) -> dict[str, str] | None:
+    """Return the fields of an `InstalledProgram`, or None if the program is not installed."""
+    if (path := find(name)) is None:
+        return None
+    version = ""
+    with contextlib.suppress(OSError, subprocess.SubprocessError):  # a user's own server need not know `--version`
+        if arguments:
+            done = subprocess.run(
+                [path, *arguments], stdin=subprocess.DEVNULL, capture_output=True, timeout=VERSION_BUDGET_S, check=True
+            )
+            version = (done.stdout or done.stderr).decode(errors="replace").strip().partition("\n")[0].strip()
+    own = digest(path)
+    code = "\n".join([version, own, *map(digest, started_by(path))])
+    return {"version": version, "sha256": own, "code_sha256": hashlib.sha256(code.encode()).hexdigest()}
+
+
+def started_by(path: str) -> list[str]:
+    """Return the files of its installation that a script names, since a release often leaves its start script as is."""
+    try:
+        with open(path, "rb") as file:
+            text = os.fsdecode(file.read(100_000))
+    except OSError:
+        return []
+    if not text.startswith("#!"):
+        return []
+    words = re.findall(r"[\w.+/-]+", re.sub(r">+\s*\S+", "", text))  # a script's output changes with each run
+    homes = installations(path)
+    # A word may follow a variable, as in "$HERE/server.jar".
+    named = {os.path.realpath(one) for word in words for one in (word, *(f"{home}/{word}" for home in homes))}
+    own = (one for one in named if one.startswith(tuple(f"{home}/" for home in homes)) and os.path.isfile(one))
+    # The digest of a private file would let a reader test guesses of a secret.
+    return sorted(one for one in own if os.stat(one).st_mode & 0o004 and not one.endswith((".log", ".pid", ".lock")))
+
+
+def installations(path: str) -> list[str]:
+    """Return the directories that may hold a program's other files."""
+    folder = os.path.dirname(os.path.realpath(path))
+    return [folder, os.path.dirname(folder)] if os.path.basename(folder) in ("bin", "sbin") else [folder]
+
+
+def has(name: str, digests: dict[str, str]) -> bool:
+    """Return whether a program's installation has files with these relative paths and digests."""
+    if (path := find(name)) is None:
+        return False
+    if len(digests) == 1:  # a file of a release is often renamed when it is installed
+        return not {digest(one) for one in (path, *started_by(path))}.isdisjoint(digests.values())
+    return any(all(digest(f"{home}/{one}") == digests[one] for one in digests) for home in installations(path))
+
+
+def digest(path: str) -> str:
+    """Return a file's SHA-256 digest, or "" if it cannot be read."""
+    try:
+        with open(path, "rb") as file:
+            return hashlib.file_digest(file, "sha256").hexdigest()
+    except OSError:
+        return ""
 
 
 def lay_out(folder: str, run: str, wheel: str) -> None:
@@ -341,6 +436,12 @@ def main() -> None:
         print(json.dumps(look(int(arguments[0]), arguments[1] != "no")))
     elif command == "lay-out":
         lay_out(*arguments)
+    elif command == "turn":
+        turn(int(arguments[0]))
+    elif command == "program":
+        print(json.dumps(program(arguments[0], arguments[1:])))
+    elif command == "has":
+        print(json.dumps(has(arguments[0], json.load(sys.stdin.buffer))))
     elif command == "list":
         print(json.dumps(list_runs(*arguments)))
     elif command == "end":

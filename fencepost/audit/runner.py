@@ -50,6 +50,7 @@ def run(
     only_safety: bool = False,
     previous: str | None = None,
     keep_data: bool = False,
+    hosts: Path | None = None,
 ) -> Audit:
     """Run the suite and write the audit. Raises UserError, ScenarioError.
 
@@ -58,7 +59,7 @@ def run(
     _check_output(out, key)
     subject, reference = release_artefacts.identify(artefact)
     before = None if baseline is None else Baseline(baseline)
-    planned = _with_subject(suite.collect(paths, seed), reference, previous)
+    planned = _with_subject(suite.collect(paths, seed, hosts=hosts), reference, previous)
     scenarios = _scenarios(planned)
     if previous is not None:
         _check_upgrade(scenarios, previous)

@@ -15,8 +15,12 @@ from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 
 
-def adapter_scenario(adapter: str, spec: LockTestSpec, system: str | None, compose: Sequence[Path] | None) -> Scenario:
-    """Return the scenario that tests an adapter, given `--system` and `--compose`. Raises UserError, ScenarioError."""
+def adapter_scenario(
+    adapter: str, spec: LockTestSpec, system: str | None, compose: Sequence[Path] | None, hosts: Path | None = None
+) -> Scenario:
+    """Return the scenario that tests an adapter, given the options of those names. Raises UserError, ScenarioError."""
+    if compose and hosts:
+        raise UserError("give either --compose or --hosts")
     try:
         found = adapters.find(adapter, None)
     except UnknownNameError as problem:
@@ -24,19 +28,24 @@ def adapter_scenario(adapter: str, spec: LockTestSpec, system: str | None, compo
     for file in compose or ():
         if not file.is_file():
             raise UserError(f"--compose: there is no file {file}")
-    if not (system or compose or found.server or {"compose", "image"} & found.cluster.keys()):
+    if not (system or compose or hosts or found.server or {"compose", "image"} & found.cluster.keys()):
         remedy = 'add `server = "redis"` or `compose = "compose.yaml"`, or use --system or --compose'
         raise UserError(f"{found.file} names no server: {remedy}")
-    return for_test(adapter, spec, system=system, compose=[str(file) for file in compose or ()])
+    return for_test(
+        adapter, spec, system=system, compose=[str(file) for file in compose or ()], hosts=str(hosts) if hosts else None
+    )
 
 
-def scenario_or_adapter(path: Path, compose: Sequence[Path] | None) -> Scenario:
+def scenario_or_adapter(path: Path, compose: Sequence[Path] | None, hosts: Path | None = None) -> Scenario:
     """Load a scenario, or return one without faults for the adapter of that name. Raises UserError, ScenarioError."""
     if _names_adapter(path):
-        return replace(adapter_scenario(str(path), LockTestSpec(), None, compose), name=path.name, test=None)
+        return replace(adapter_scenario(str(path), LockTestSpec(), None, compose, hosts), name=path.name, test=None)
     if compose:
         raise UserError(f"--compose needs an adapter, but {path} is none; a scenario has the field `compose`")
-    return runner.load(path)
+    scenario = runner.load(path, place="ssh" if hosts else None, hosts=hosts)
+    if hosts and scenario.library is None:
+        raise UserError(f"--hosts needs an adapter or a scenario with a `library`; `fuzz` only simulates {path}")
+    return scenario
 
 
 def _names_adapter(path: Path) -> bool:

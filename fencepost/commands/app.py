@@ -44,6 +44,11 @@ HostsOption = Annotated[
     Path | None,
     typer.Option("--hosts", metavar="FILE", help="The hosts file for --place ssh, instead of the scenario's."),
 ]
+OnHostsOption = Annotated[
+    Path | None, typer.Option("--hosts", metavar="FILE", help="Run the servers on the SSH hosts in this file.")
+]
+#: `run` needs this beside --hosts, so the commands that do not need it accept it.
+ImpliedPlaceOption = Annotated[str | None, typer.Option("--place", hidden=True)]
 NetworkOption = Annotated[
     str | None,
     typer.Option("--network", metavar="NAME", help="How local nodes are connected: namespaces or proxies."),
@@ -55,6 +60,14 @@ AcceptOption = Annotated[
 QuietOption = Annotated[bool, typer.Option("--quiet", "-q", help="Print the result only.")]
 VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print all details, and the log on stderr.")]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON document on stdout and nothing else.")]
+
+
+def expect_implied_place(place: str | None, hosts: Path | None) -> None:
+    """Raise UserError unless `--place` is absent, or only repeats what `--hosts` implies."""
+    if place not in (None, "ssh"):
+        raise UserError(f"--place: found {place!r}; expected ssh, with --hosts FILE. Use --compose for containers")
+    if place is not None and hosts is None:
+        raise UserError("--place ssh needs --hosts FILE (`fencepost docs ssh`)")
 
 
 def make_console(as_json: bool, *, quiet: bool = False, verbose: bool = False) -> Console:

@@ -13,7 +13,14 @@ from fencepost import audit_folder
 from fencepost.audit import runner, verification
 from fencepost.audit.result import FAILED, PASSED, WARNED
 from fencepost.command_hints import command
-from fencepost.commands.app import EPILOG, FromOption, make_console
+from fencepost.commands.app import (
+    EPILOG,
+    FromOption,
+    ImpliedPlaceOption,
+    OnHostsOption,
+    expect_implied_place,
+    make_console,
+)
 from fencepost.commands.fail_on import ANY, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.exits import Exit, Finished, UserError
@@ -51,6 +58,8 @@ def audit_run(
         typer.Option(metavar="DIR", help="The previous release's audit, or a store. Its bugs are replayed."),
     ] = None,
     previous: FromOption = None,
+    hosts: OnHostsOption = None,
+    place: ImpliedPlaceOption = None,
     jobs: Annotated[int, typer.Option("--jobs", "-j", min=1, help="Number of parallel runs.")] = 1,
     seed: Annotated[int, typer.Option(min=0, help="Seed for the suite's random choices.")] = 0,
     key: Annotated[Path | None, typer.Option("--sign", metavar="KEY", help="Sign with this SSH key.")] = None,
@@ -65,8 +74,10 @@ def audit_run(
     """Run a suite against a release artefact and record the result.
 
     The artefact (--subject) replaces the package, program or image of the same name in the scenarios. If no scenario
-    uses it, the audit reports that it is not tied to the runs. Exit codes are those of `suite`.
+    uses it, the audit reports that it is not tied to the runs. On SSH hosts, it must be the file or folder that is
+    installed there. Exit codes are those of `suite`.
     """
+    expect_implied_place(place, hosts)
     console = make_console(False)
     only_safety = SAFETY in parse_fail_on(fail_on, (ANY, SAFETY))
     audit = runner.run(
@@ -81,6 +92,7 @@ def audit_run(
         only_safety=only_safety,
         previous=previous,
         keep_data=keep_data,
+        hosts=hosts,
     )
     console.print(tables.runs_table(audit.summary, audit.summary.entries), soft_wrap=True)
     for number, (entry, run) in enumerate(audit.bugs(), 1):

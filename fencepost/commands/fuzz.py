@@ -15,7 +15,18 @@ from rich.text import Text
 
 from fencepost.commands import cluster_fuzz, per_seed_fuzz, simulated_fuzz
 from fencepost.commands.adapter_options import scenario_or_adapter
-from fencepost.commands.app import EPILOG, ComposeOption, JsonOption, QuietOption, StoreOption, make_console, print_json
+from fencepost.commands.app import (
+    EPILOG,
+    ComposeOption,
+    ImpliedPlaceOption,
+    JsonOption,
+    OnHostsOption,
+    QuietOption,
+    StoreOption,
+    expect_implied_place,
+    make_console,
+    print_json,
+)
 from fencepost.commands.simulation_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Finished, UserError
 from fencepost.fuzzing import dispatch
@@ -64,6 +75,8 @@ def fuzz(
         bool, typer.Option("--sequences", help="Search a library's sequences of actions, even if it has a cluster.")
     ] = False,
     compose: ComposeOption = None,
+    hosts: OnHostsOption = None,
+    place: ImpliedPlaceOption = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
     as_json: JsonOption = False,
@@ -83,7 +96,7 @@ def fuzz(
     Cluster search: clusters, such as a Compose project, keep running under load while one node fault follows the other.
     A bug is then reduced to a story. There, --seeds gives one period of faults for each seed, and --jobs the clusters.
 
-    One run per seed: a library at the place docker, ssh or existing gets one sequence or period for each seed.
+    One run per seed: a library at the place docker or existing gets one sequence or period for each seed.
 
     With --for, a simulation gives part of its time to short variants whose workload, faults and settings are all
     random, and every second run mutates an earlier one that reached new coverage in the nodes. With --seeds, this needs
@@ -91,9 +104,10 @@ def fuzz(
     """
     console = make_console(as_json, quiet=quiet)
     options = Options(folder, *_extent(seeds, for_, seed), keep_going, jobs, engine, sequences, as_json)
-    if compose and not scenarios:
-        raise UserError("--compose needs an adapter")
-    named = [scenario_or_adapter(path, compose) for path in scenarios or ()]
+    expect_implied_place(place, hosts)
+    if (compose or hosts) and not scenarios:
+        raise UserError(f"{'--compose' if compose else '--hosts'} needs an adapter")
+    named = [scenario_or_adapter(path, compose, hosts) for path in scenarios or ()]
     loaded = [with_mutant(one, mutant) for one in named or fuzz_scheduler.shipped()]
     groups = dispatch.by_engine(loaded, sequences=sequences)
     is_given = {

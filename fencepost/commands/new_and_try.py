@@ -23,7 +23,14 @@ from cluster.venvs import InstallError
 from fencepost import vocabulary
 from fencepost.ci import own_adapters, workflow
 from fencepost.commands.adapter_options import adapter_scenario
-from fencepost.commands.app import ComposeOption, StoreOption, make_console
+from fencepost.commands.app import (
+    ComposeOption,
+    ImpliedPlaceOption,
+    OnHostsOption,
+    StoreOption,
+    expect_implied_place,
+    make_console,
+)
 from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.libraries import setup_checks, starter_files, starter_stories, try_session
@@ -131,6 +138,8 @@ def try_adapter(
     library: Annotated[str, typer.Argument(metavar="ADAPTER", help="MODULE:CLASS, or a program's YAML adapter.")],
     system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
     compose: ComposeOption = None,
+    hosts: OnHostsOption = None,
+    place: ImpliedPlaceOption = None,
     installed: Annotated[
         bool, typer.Option("--installed", help="Use the library from Fencepost's own Python environment.")
     ] = False,
@@ -141,6 +150,7 @@ def try_adapter(
     Of a cluster, it also shows which node leads. Exits with 1 if the lock, its adapter or a probe misbehaves, and
     with 2 if a check has no verdict.
     """
+    expect_implied_place(place, hosts)
     console = make_console(False)
     extend_import_path(Path.cwd())
     adapters.add_system_folder(library, None)
@@ -149,7 +159,7 @@ def try_adapter(
         promises = adapters.promised(found)
     except (UnknownNameError, PromiseError) as problem:
         raise UserError(str(problem)) from problem
-    scenario = adapter_scenario(library, LockTestSpec(), system, compose)
+    scenario = adapter_scenario(library, LockTestSpec(), system, compose, hosts)
     scenario = replace(scenario, version=INSTALLED if installed else None)
     promises = adapters.promises(scenario) or promises
     scenario = smallest(scenario)
@@ -159,9 +169,9 @@ def try_adapter(
     say = partial(status.say, console)
 
     async def tried() -> None:
-        async with try_session.open_session(scenario, RunFolder(folder), say) as (place, clients):
+        async with try_session.open_session(scenario, RunFolder(folder), say) as (nodes, clients):
             status.doing = "waiting for the next check"
-            for checks in (setup_checks.run(scenario, place), AdapterChecks(clients, promises).run()):
+            for checks in (setup_checks.run(scenario, nodes), AdapterChecks(clients, promises).run()):
                 async for answer in checks:
                     marks.add(answer.mark)
                     _print_result(console, answer)

@@ -20,9 +20,12 @@ from fencepost.commands.app import (
     EPILOG,
     ComposeOption,
     FromOption,
+    ImpliedPlaceOption,
     JsonOption,
+    OnHostsOption,
     QuietOption,
     StoreOption,
+    expect_implied_place,
     expect_writable,
     make_console,
     print_json,
@@ -64,6 +67,8 @@ def run_test(
     ] = 0,
     system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
     compose: ComposeOption = None,
+    hosts: OnHostsOption = None,
+    place: ImpliedPlaceOption = None,
     previous: FromOption = None,
     version: Annotated[
         str | None, typer.Option("--library-version", metavar="VERSION", help="Override the library's version.")
@@ -120,13 +125,14 @@ def run_test(
     """Test a lock by injecting each fault at each of its requests.
 
     Needs only an adapter. Says whether the lock is safe, and names the request and the line behind each failure.
-    On a cluster, such as a Compose project (--compose), it also restarts, pauses and partitions the nodes.
+    On a cluster, in containers (--compose) or on your hosts (--hosts), it also restarts, pauses and partitions nodes.
     """
     for path in filter(None, (junit_file, html_file, markdown_file)):
         # If this test is killed or refused, a CI server would publish the earlier result as its own.
         with contextlib.suppress(OSError):
             if has_earlier_output(path):
                 path.unlink()
+    expect_implied_place(place, hosts)
     if installed and version is not None:
         raise UserError("use either --installed or --library-version")
     for path in filter(None, (junit_file, html_file, markdown_file)):
@@ -135,7 +141,7 @@ def run_test(
     tolerance = Tolerance(safety_only, {} if accepted_file is None else accepted.load(accepted_file))
     version = INSTALLED if installed else version or None
     spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork, budget_ns=_budget_ns(budget))
-    scenario = override(adapter_scenario(adapter, spec, system, compose), version=version, seed=seed)
+    scenario = override(adapter_scenario(adapter, spec, system, compose, hosts), version=version, seed=seed)
     scenario = container_fields.with_previous(scenario, previous)
     if previous is not None and not upgrades.is_tested(scenario):
         raise UserError(f"--from needs {upgrades.NEEDS}, and -k must not exclude {upgrades.CASE}")

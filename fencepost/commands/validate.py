@@ -54,7 +54,7 @@ def _found(file: Path) -> dict[str, Any]:
         warnings = [f"{one.name}: {warning}" for one in listed for warning in likely_mistakes.warnings(one)]
         return {"scenarios": [one.name for one in listed], "warnings": warnings}
     root = open_yaml(file, "a scenario, a suite or a hosts file")
-    if root.has_field("hosts") and not root.has_field("workload"):
+    if root.has_field("hosts") and not any(map(root.has_field, ("workload", "test", "library", "place"))):
         return {"hosts": [host.address for host in hosts_file.load(file)]}
     scenario = scenarios.load(file)
     return {

@@ -14,6 +14,7 @@ from cluster.systems.server import missing
 from fencepost.exits import UserError
 from fencepost.libraries.adapter_checks import CLIENTS, first_lease_s
 from fencepost.run_folder import RunFolder
+from fencepost.runs import host_turn
 from fencepost.runs.results import record
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import NotReadyError, PhaseError
@@ -31,23 +32,35 @@ async def open_session(
     record.write(folder, scenario)  # it tells `gc` that the directory is in use
     adapters.environment(scenario, say)
     container_fields.provide(scenario, say)
-    if scenario.deployment is None:
+    if not scenario.is_deployed:
         system = systems.create(scenario.system)
         if (lacking := missing(system)) is not None:
             raise PlaceError(lacking)
     adapter = adapters.for_scenario(scenario)
     assert adapter is not None
     workload = replace(scenario.workload, clients=len(CLIENTS), lease_ms=round(first_lease_s(adapter) * 1000))
-    service = Service(replace(scenario, workload=workload), folder)
+    with host_turn.taken(scenario, say):
+        async with _started(replace(scenario, workload=workload), folder, say) as session:
+            yield session
+
+
+@contextlib.asynccontextmanager
+async def _started(
+    scenario: Scenario, folder: RunFolder, say: Callable[[str], object]
+) -> AsyncIterator[tuple[Place, LibraryClients]]:
+    service = Service(scenario, folder)
     try:
-        say(f"starting {scenario.system if scenario.deployment is None else ', '.join(scenario.node_names())}")
+        if scenario.on_hosts:
+            say(f"starting {service.version()}")
+        else:
+            say(f"starting {scenario.system if scenario.deployment is None else ', '.join(scenario.node_names())}")
         await service.start()
         assert service.clients.processes is not None
         for notice in service.notices:
             say(notice)
         yield service.place, service.clients.processes
     except PhaseError as problem:
-        is_users = scenario.deployment is not None or registry.is_own(scenario.system)
+        is_users = scenario.is_deployed or registry.is_own(scenario.system)
         if is_users and isinstance(problem, NotReadyError):
             raise UserError(str(problem)) from problem
         raise PlaceError(str(problem)) from problem

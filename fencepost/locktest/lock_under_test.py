@@ -91,7 +91,7 @@ def subject_of(scenario: Scenario) -> LockUnderTest:
 
 def smallest(scenario: Scenario) -> Scenario:
     """Return the scenario with the servers and the network on which both `try` and `test` run the basic checks."""
-    if scenario.deployment is not None:
+    if scenario.is_deployed:
         return scenario
     return with_nodes(scenario, node_counts(systems.create(scenario.system)).least)
 
@@ -99,13 +99,15 @@ def smallest(scenario: Scenario) -> Scenario:
 def with_nodes(scenario: Scenario, nodes: int) -> Scenario:
     """Return the scenario with its node count set to `nodes`. It uses proxies unless it needs network namespaces.
 
-    The user's own containers keep their number.
+    The user's own containers and hosts keep their number.
     """
-    if scenario.deployment is not None:
+    if scenario.is_deployed:
         return scenario
     sized = replace(scenario, nodes=nodes)
     return replace(sized, network=None if needs_namespaces(sized) else PROXIES)
 
 
 def needs_namespaces(scenario: Scenario) -> bool:
+    if scenario.on_hosts:
+        return False
     return scenario.nodes > 1 and getattr(systems.create(scenario.system), "tells_addresses", False)

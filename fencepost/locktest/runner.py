@@ -42,7 +42,7 @@ from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Context, Strategy
 from fencepost.replays.reduction.stored import BUDGET_S, applies_to
 from fencepost.report.bug_entry import WIDTH
-from fencepost.runs import event_loop, userns_fork
+from fencepost.runs import event_loop, host_turn, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.provenance import code_copy
 from fencepost.runs.provenance.tested_code import withheld
@@ -82,13 +82,16 @@ def run(
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
         raise UserError(f"--engine needs root with {scenario.system}; or give its nodes as containers, with --compose")
 
+    if dask is not None and subject.base.on_hosts:
+        raise UserError("--engine does not apply to SSH hosts, which carry one cluster at a time")
+
     strategy_type = strategies.choose(subject)
     if (heading := strategy_type.heading(subject)) is not None:
         console.print(Text(indented(heading)), soft_wrap=True)
 
     def work() -> tuple[LockTestResult, Outcome]:
         try:
-            interrupted = _prepare(subject.base, console)
+            interrupted = _prepare(subject.base, console, turn)
             folder = layout.create(store, subject.base.name)
         except (venvs.InstallError, layout.StoreError) as problem:
             raise UserError(str(problem)) from problem
@@ -121,14 +124,18 @@ def run(
             terminal.show(done, console, verbose=verbose, with_bugs=with_bugs)
         return done, outcome
 
-    return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
+    with contextlib.ExitStack() as turn:
+        return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
 
 
-def _prepare(base: Scenario, console: Console) -> str | None:
-    """Install what the test needs. Return the name of the signal that interrupted this, if any."""
+def _prepare(base: Scenario, console: Console, turn: contextlib.ExitStack) -> str | None:
+    """Install what the test needs, and reserve its hosts until `turn` is closed.
+
+    Return the name of the signal that interrupted this, if any.
+    """
     import resource  # POSIX only; simulated runs import this module too
 
-    if base.deployment is None and (lacking := missing(systems.create(base.system, None, base.server_version))):
+    if not base.is_deployed and (lacking := missing(systems.create(base.system, None, base.server_version))):
         raise UserError(lacking)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
@@ -136,7 +143,8 @@ def _prepare(base: Scenario, console: Console) -> str | None:
         with terminable(), shown(status := Status("preparing the code under test"), console):
             adapters.environment(base, partial(status.say, console))
             container_fields.prepare(base, partial(status.say, console))
-            if base.nodes > 1 and fixed_addresses.are_used(base):
+            turn.enter_context(host_turn.taken(base, partial(status.say, console)))
+            if base.nodes > 1 and not base.on_hosts and fixed_addresses.are_used(base):
                 console.print(Text(fixed_addresses.NOTICE))
     except KeyboardInterrupt as interrupt:
         return str(interrupt) or "SIGINT"
@@ -175,7 +183,7 @@ class _Test:
         try:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
-            if not (interrupts.first or self.shortage):
+            if not (interrupts.first or self.shortage or self._ended):
                 self._ended.append((Exit.UNKNOWN, self._strategy.stop_reason))
         except* Exception as problems:
             failure = logged(problems, "the test")
@@ -195,7 +203,7 @@ class _Test:
         self._ended += self._strategy.conclude(hurried=interrupts.hurried or bool(self.shortage))
 
     async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
-        """Print forecasts, and store and print each new bug. Cancel `work` on a full disk, or for `exit_first`."""
+        """Print forecasts, and store and print each new bug. Cancel `work` if it cannot or need not go on."""
         log = self._state.log
         printed = set[str | None]()
         known: object = set(), []
@@ -206,6 +214,9 @@ class _Test:
                 self.progress.doing = "stopping the clients and servers"
             elif shortage := await asyncio.to_thread(disk_space.shortage, self._context.folder.path):
                 self.shortage = shortage
+                work.cancel()
+            elif lost := host_turn.lost(self._strategy.subject.base):
+                self._ended.append((Exit.HARNESS, lost))
                 work.cancel()
             elif forecast := self.progress.forecast():
                 console.print(Text(forecast))
@@ -246,7 +257,7 @@ class _Test:
         """Find the stories of a cluster's bugs in the time that is left. The bugs are stored first."""
         log = self._state.log
         on_cluster = any(run.causes and applies_to(run.attempt.outcome.scenario) for run in log.runs)
-        if self.interrupts.first or self.shortage or not on_cluster:
+        if self.interrupts.first or self.shortage or host_turn.lost(self._strategy.subject.base) or not on_cluster:
             return
         so_far = self._summarize(self._state)
         self.checkpoints.store(self._strategy.replayable(so_far, self.checkpoints.scenario), even_if_known=True)

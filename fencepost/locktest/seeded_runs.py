@@ -45,7 +45,7 @@ def search(
     if not searches_cluster(scenario, sequences=sequences):
         explore = ExploreSpec(spec.periods and spec.periods * CASES_PER_SEED, spec.keep_going)
         return _as_test(without_expectations(scenario, seed), replace(test, search=None, explore=explore))
-    nodes = None if scenario.deployment else scenario.nodes
+    nodes = None if scenario.is_deployed else scenario.nodes
     if test.search is not None:
         spec = replace(spec, kinds=test.search.kinds, until=test.search.until)
         nodes = test.search.nodes or nodes
@@ -89,7 +89,7 @@ def without_expectations(scenario: Scenario, seed: int) -> Scenario:
 
 
 def _can_be_tested(scenario: Scenario) -> bool:
-    return scenario.place == "local" or scenario.deployment is not None
+    return scenario.place == "local" or scenario.is_deployed
 
 
 def _as_test(base: Scenario, spec: LockTestSpec) -> Scenario:

@@ -125,7 +125,7 @@ class LibraryProvider(ClientProvider):
 
     def _needs_probers(self) -> bool:
         scenario = self._scenario
-        if scenario.deployment is None or self.processes.adapter.form == "election":
+        if not scenario.is_deployed or self.processes.adapter.form == "election":
             return False
         awaits_recovery = story.rounds_max(scenario) > 1 or scenario.workload.load > 0
         return awaits_recovery or any(event.endswith(SERVES) for event in story.events(scenario))

@@ -36,6 +36,7 @@ from fencepost.report import timed_log
 from fencepost.run_folder import RunFolder
 from fencepost.runs import (
     event_loop,
+    host_turn,
     loopback_fallback,
     masked_history,
     phases,
@@ -197,12 +198,12 @@ def _run_here(scenario: Scenario, store_folder: Path, console: Console, how: _Ho
         folder = layout.create(store_folder, scenario.name)
     except layout.StoreError as problem:
         raise UserError(str(problem)) from problem
-    with _log(folder), terminable():
+    with _log(folder), terminable(), contextlib.ExitStack() as turn:
         end_with_caller()
         try:
             plan_display.show(scenario, folder, console)
             _store_scenario(scenario, folder)
-            failure = _prepare_place(scenario, console, how.accept_new_host_keys)
+            failure = _prepare_place(scenario, console, how.accept_new_host_keys, turn)
             outcome = Outcome(scenario, folder, None, failure) if failure else _run(scenario, folder, console, how)
         except KeyboardInterrupt as signal:
             outcome = Outcome(scenario, folder, None, interrupted=str(signal) or "SIGINT")
@@ -337,8 +338,13 @@ def _matches(file: Path, scenario: Scenario) -> bool:
         return False
 
 
-def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: bool) -> str | None:
-    """Do slow set-up outside the run's budgets, such as building an image. Return the error message, if any."""
+def _prepare_place(
+    scenario: Scenario, console: Console, accept_new_host_keys: bool, turn: contextlib.ExitStack
+) -> str | None:
+    """Do slow set-up outside the run's budgets, such as building an image. Return the error message, if any.
+
+    The scenario's hosts stay reserved until `turn` is closed.
+    """
 
     def say(line: str) -> None:
         logger.info("%s", line)
@@ -362,6 +368,7 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
             system=systems.create(scenario.system, scenario.mutant, scenario.server_version),
             deployment=container_fields.for_scenario(scenario),
         )
+        turn.enter_context(host_turn.taken(scenario, say))
     except DeploymentError as problem:
         raise UserError(str(problem)) from problem
     except (PlaceError, venvs.InstallError) as problem:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import math
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import AsyncIterator, Collection, Mapping
 
 from cluster import places, systems
 from cluster.concurrency import all_of
@@ -63,7 +64,7 @@ class Service:
 
         With an `owner`, the run uses that service's running nodes, and leaves them running.
         """
-        self._scenario = scenario
+        self._scenario, self._folder = scenario, folder
         self.owns_nodes = owner is None
         self.place: Place
         self.contract: Contract
@@ -128,6 +129,16 @@ class Service:
             await all_of(disk.begin_run() for disk in self.place.disks().values())
         if self.owns_nodes and isinstance(self.place, SupportsEntries) and (entries := await self.place.entries()):
             self.entries = ClientEntries(entries)
+
+    @contextlib.asynccontextmanager
+    async def nodes_stopped(self) -> AsyncIterator[None]:
+        """Remove the nodes, and start new ones after the block. Raises PhaseError, PlaceError."""
+        await bounded(self.place.close(), stop_budget_s(self._scenario), "the nodes did not stop")
+        yield
+        self.place, self.contract = _create_place(self._scenario, self._folder)
+        self.system = self.place.system
+        self.starvation, self.logs = NodeStarvation(self.place), LogFollower(self.place)
+        await self.start_nodes()
 
     async def _remedy(self, unready: Collection[str]) -> str:
         remedy = "\nif it needs more time, set `ready_timeout` in the scenario or the adapter"

@@ -186,7 +186,8 @@ class RecordedPhases:
         if self._scenario.system != "lockd" and Capability.STARVE_CPU not in fault_plan.needs(self._scenario):
             watches.append(asyncio.create_task(self._starvation.watch(self._starved), name="starved"))
         # Many runs may share the nodes, so those runs check the place only at their end.
-        loss = asyncio.create_task(place_health.wait_for_loss(place if self._owns_nodes else None), name="loss")
+        watched = self._owns_nodes or (self._scenario.on_hosts and not self._undisturbed)
+        loss = asyncio.create_task(place_health.wait_for_loss(place if watched else None), name="loss")
         loss.add_done_callback(self._on_place_lost)
         try:
             if self._witness is not None:

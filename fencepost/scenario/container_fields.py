@@ -23,7 +23,7 @@ from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, Adapter
 from cluster.quantities import format_duration
 from cluster.registry import UnknownNameError
 from cluster.systems.credentials import Tls
-from fencepost.scenario import container_replay, credentials, fault_plan
+from fencepost.scenario import container_replay, credentials, fault_plan, hosts_file
 from fencepost.scenario.credentials import Auth, CredentialError
 from fencepost.scenario.model import NODES_MAX, Scenario
 from fencepost.scenario.syntax import value_parsers, yaml_parsing
@@ -369,9 +369,11 @@ def unknown_leader(scenario: Scenario) -> str | None:
 
 
 def provide(scenario: Scenario, say: Callable[[str], object]) -> None:
-    """Provide the scenario's servers: the images of its deployment, or a local program. Raises PlaceError."""
+    """Provide the scenario's servers: their images, their hosts or a local program. Raises PlaceError."""
     if scenario.deployment is not None:
         places.prepare(scenario.place, say, system=systems.create(scenario.system), deployment=for_scenario(scenario))
+    elif scenario.on_hosts:
+        places.prepare(scenario.place, say, hosts_file.for_scenario(scenario))
     elif scenario.place == "local":
         places.prepare(scenario.place, say, system=systems.create(scenario.system, None, scenario.server_version))
 

@@ -40,6 +40,11 @@ def for_scenario(scenario: Scenario) -> Sequence[Host]:
     return load(Path(scenario.hosts))
 
 
+def read_path(item: Item, folder: Path) -> str:
+    """Read the `hosts` field of a file in `folder`, and return the absolute path of the hosts file."""
+    return os.path.abspath(folder / os.path.expanduser(item.text("the path of a hosts file")))
+
+
 def load(path: Path) -> tuple[Host, ...]:
     """Read a hosts file. Raises ScenarioError with every problem that was found."""
     root = open_yaml(path, "a hosts file")

@@ -141,9 +141,18 @@ class Scenario:
     recovery_ns: int = RECOVERY_NS
 
     @property
+    def on_hosts(self) -> bool:
+        return self.place == "ssh"
+
+    @property
+    def is_deployed(self) -> bool:
+        """Whether the servers are the user's: their containers, or what they have installed on their hosts."""
+        return self.deployment is not None or self.on_hosts
+
+    @property
     def usual_ns(self) -> int:
         """The estimated duration in ns, for a suite's time budget: the time limit, or that of a whole test."""
-        own_cluster = self.nodes > 1 and (self.deployment is not None or ":" in self.system)
+        own_cluster = self.nodes > 1 and (self.is_deployed or ":" in self.system)
         return self.time_limit_ns + (CLUSTER_CASES_NS if self.test is not None and own_cluster else 0)
 
     def waived_coverage(self) -> dict[str, int]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import unicodedata
 from collections.abc import Sequence
@@ -18,6 +19,7 @@ from cluster.node.follower_progress import DEFAULT_SIZES
 from cluster.places.networks.selection import NAMES as NETWORKS
 from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.plurals import counted
+from cluster.systems.base import node_counts
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import (
@@ -172,24 +174,27 @@ def for_test(
     *,
     system: str | None = None,
     compose: Sequence[str] = (),
+    hosts: str | None = None,
 ) -> Scenario:
     """Return the scenario for `fencepost test` on an adapter, looked up beside `path`. Raises ScenarioError.
 
-    The Compose files `compose` replace those that the adapter names.
+    The Compose files `compose` replace those that the adapter names, and so do the hosts in the file `hosts`.
     """
-    scenario = _for_adapter(library, path, system, compose)
+    scenario = _for_adapter(library, path, system, compose, hosts)
     checks = _default_claims(scenario.workload, scenario.checks)
     return override(replace(scenario, time_limit_ns=test.usual_ns, checks=checks, test=test))
 
 
-def load_for(file: Path, library: str, path: Path, compose: Sequence[str] = ()) -> Scenario:
+def load_for(file: Path, library: str, path: Path, compose: Sequence[str] = (), hosts: str | None = None) -> Scenario:
     """Read the scenario `file` and point it at an adapter, looked up beside `path`. Raises ScenarioError."""
-    lock = _for_adapter(library, path, None, compose)
+    lock = _for_adapter(library, path, None, compose, hosts)
     override(replace(lock, checks=()))  # an unknown adapter must be reported before the faults that it cannot take
     return override(retargeted(read(file), lock))
 
 
-def _for_adapter(library: str, path: Path | None, system: str | None, compose: Sequence[str]) -> Scenario:
+def _for_adapter(
+    library: str, path: Path | None, system: str | None, compose: Sequence[str], hosts: str | None
+) -> Scenario:
     """Return an unvalidated scenario, without faults, of the servers and the checks that an adapter implies."""
     beside = path or Path(Path(library).name)
     registry.extend_import_path(beside.parent, Path.cwd())
@@ -206,8 +211,22 @@ def _for_adapter(library: str, path: Path | None, system: str | None, compose: S
         checks=defaults.checks,
         path=path,
     )
+    if hosts is not None:
+        return _on_hosts(scenario, hosts)
     scenario = container_fields.with_node_services(cluster.applied_to(scenario), Document(str(path or library)))
     return _with_node_count(scenario)
+
+
+def _on_hosts(scenario: Scenario, hosts: str) -> Scenario:
+    """Return the scenario on the hosts in a file, with its system's usual number of nodes if there are enough hosts."""
+    if scenario.system == systems.GENERIC:
+        remedy = 'a `server` that starts a node on a host, such as "my_system:MyServer" (`fencepost docs ssh`)'
+        raise ScenarioError([Problem(str(scenario.library), None, "server", "nothing", remedy)])
+    available = len(hosts_file.load(Path(hosts)))
+    nodes = systems.default_nodes(scenario.system)
+    with contextlib.suppress(registry.UnknownNameError):  # validation reports it
+        nodes = max(min(nodes, available), node_counts(systems.create(scenario.system)).least)
+    return replace(scenario, place="ssh", hosts=os.path.abspath(hosts), nodes=nodes)
 
 
 def _default_system(library: str | None, defaults: adapters.Defaults) -> str:
@@ -379,7 +398,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         mutant=fields.get("mutant", _mutant, None),
         place=place or anywhere,
         servers=fields.get("servers", lambda item: item.each("addresses", credentials.read_server), ()),
-        hosts=fields.get("hosts", lambda item: _hosts(item, path.parent), None),
+        hosts=fields.get("hosts", lambda item: hosts_file.read_path(item, path.parent), None),
         network=fields.get("network", one_of(NETWORKS), None),
         outside=fields.get("outside", lambda item: item.each("addresses", _server), ()),
         snapshot_every=fields.get("snapshot_every", lambda item: item.integer(SNAPSHOT_EVERY_MIN, COUNT_MAX), None),
@@ -520,10 +539,6 @@ def _name(item: Item) -> str:
     if not name.strip() or not name.replace("\u200d", "").isprintable() or len(name) > NAME_CHARACTERS_MAX:
         raise InvalidValueError(item.found(), _A_NAME)
     return name
-
-
-def _hosts(item: Item, folder: Path) -> str:
-    return os.path.abspath(folder / os.path.expanduser(item.text("the path of a hosts file")))
 
 
 def _mutant(item: Item) -> str:

@@ -6,6 +6,7 @@ scenarios:
   - {scenario: my/own.yaml, seeds: 0..4, time_limit: 5m}       # paths are relative to the suite file
   - {scenario: mutex-partitions, matrix: {nodes: [3, 5], place: [local, docker]}}
   - {scenario: mutex-kills, library: my_lock, compose: compose.yaml}     # on your own lock
+  - {test: my_lock, hosts: lab.yaml}                           # on SSH hosts
 planted:                                                       # each suite run must detect one of these bugs
   - every-node-grants
 """
@@ -26,7 +27,7 @@ from cluster import places
 from cluster.places.networks.selection import NAMES as NETWORKS
 from cluster.quantities import A_DURATION, A_RANGE, format_duration, parse_duration_ns, parse_numbers
 from fencepost import scenario as scenarios
-from fencepost.scenario import container_fields, lock_test, release_artefacts, shipped
+from fencepost.scenario import container_fields, hosts_file, lock_test, release_artefacts, shipped
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import NODES_MAX
 from fencepost.scenario.reader import for_test, load_for
@@ -36,9 +37,9 @@ from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, I
 
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit", "server_version")
-ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight", "library", "compose")
-TEST_FIELDS = ("test", "thorough", "lease", "only", "fork", "for", "weight", "compose")
-FUZZ_FIELDS = ("fuzz", "weight", "compose")
+ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight", "library", "compose", "hosts")
+TEST_FIELDS = ("test", "thorough", "lease", "only", "fork", "for", "weight", "compose", "hosts")
+FUZZ_FIELDS = ("fuzz", "weight", "compose", "hosts")
 
 #: The maximum number of runs that one entry may expand to.
 VARIANTS_MAX = 1000
@@ -90,17 +91,22 @@ class SuiteEntry:
     #: The cases that earlier suite runs have had, and those of this one, as in `LockTestSpec`.
     earlier: tuple[frozenset[str], ...] = ()
     done: frozenset[str] = frozenset()
+    #: The hosts file for the place `ssh`. It also moves a scenario there whose nodes would be local processes.
+    hosts: str | None = None
 
     def load(self) -> scenarios.Scenario:
         """Load the scenario and apply the overrides. Raises ScenarioError."""
+        hosts = self.hosts if self.place in (None, "ssh") and not self.compose else None
         if self.test is not None:
-            scenario = for_test(*self.test, self.file, compose=self.compose)
+            scenario = for_test(*self.test, self.file, compose=self.compose, hosts=hosts)
             if self.fuzz:
                 scenario = replace(scenario, name=scenario.name.replace("test", "fuzz", 1), time_limit_ns=FUZZ_NS)
         elif self.library is not None:
-            scenario = load_for(self.file, *self.library, self.compose)
+            scenario = load_for(self.file, *self.library, self.compose, hosts)
         else:
-            scenario = scenarios.load(self.file)
+            scenario = scenarios.load(self.file, with_hosts=hosts is None)
+        if hosts is not None and (self.place or scenario.place) in ("local", "ssh"):
+            scenario = replace(scenario, place="ssh", hosts=hosts)
         scenario = scenarios.override(
             scenario,
             place=self.place,
@@ -123,6 +129,7 @@ class SuiteEntry:
         given = {
             "library": self.library and self.library[0],
             "compose": "+".join(os.path.relpath(file) for file in self.compose),
+            "hosts": self.hosts and os.path.relpath(self.hosts),
             "place": self.place,
             "network": self.network,
             "nodes": self.nodes,
@@ -213,7 +220,7 @@ def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
     library = fields.get("library", lambda entry: (entry.text("an adapter"), suite), None)
     if "compose" in fields and "library" not in fields:
         raise InvalidValueError("`compose` without `library`", "the adapter of those containers as well")
-    one = SuiteEntry(file, weight=weight, library=library, compose=_compose(fields, suite), **varied)
+    one = SuiteEntry(file, weight=weight, library=library, **_servers(fields, suite), **varied)
     nothing: dict[str, tuple[Any, ...]] = {}
     axes = fields.get("matrix", _matrix, nothing)
     if "seeds" in fields:
@@ -231,11 +238,15 @@ def _test(item: Item, suite: Path) -> SuiteEntry:
     library = fields.need("fuzz" if fuzz else "test", value_parsers.text("an adapter"), "", "an adapter")
     weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
     spec = lock_test.of_fields(fields)
-    return SuiteEntry(suite, weight=weight, test=(library, spec), compose=_compose(fields, suite), fuzz=fuzz)
+    return SuiteEntry(suite, weight=weight, test=(library, spec), fuzz=fuzz, **_servers(fields, suite))
 
 
-def _compose(fields: Fields, suite: Path) -> tuple[str, ...]:
-    return fields.get("compose", lambda item: container_fields.compose_files(item, suite.parent), ())
+def _servers(fields: Fields, suite: Path) -> dict[str, Any]:
+    """Read the fields that say where an entry's servers run."""
+    if "compose" in fields and "hosts" in fields:
+        raise InvalidValueError("both `compose` and `hosts`", "one of them")
+    files: tuple[str, ...] = fields.get("compose", lambda item: container_fields.compose_files(item, suite.parent), ())
+    return {"compose": files, "hosts": fields.get("hosts", lambda item: hosts_file.read_path(item, suite.parent), None)}
 
 
 def _matrix(item: Item) -> dict[str, tuple[Any, ...]]:

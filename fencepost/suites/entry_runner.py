@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 import math
+import os
 import random
 import time
 from collections.abc import Callable, Sequence
@@ -21,7 +22,7 @@ from checker.verdict import NEUTRAL, Verdict
 from fencepost.exits import UserError
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.scenario import ScenarioError, shipped, suite_file
+from fencepost.scenario import ScenarioError, hosts_file, shipped, suite_file
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites.summary import Summary as Summary
 
@@ -31,11 +32,14 @@ logger = logging.getLogger(__name__)
 _SUFFIXES = (".yaml", ".yml")
 
 
-def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None) -> list[SuiteEntry]:
+def collect(
+    paths: Sequence[Path], seed: int = 0, *, network: str | None = None, hosts: Path | None = None
+) -> list[SuiteEntry]:
     """Expand scenario files, suite files and directories into entries, in order.
 
     The seed selects one of each suite's `planted` scenarios, which have a deliberate bug. `network` overrides every
-    entry's network. Raises UserError, and ScenarioError for an invalid suite file.
+    entry's network, and `hosts` the hosts file of the others. Raises UserError, and ScenarioError for an invalid suite
+    or hosts file.
     """
     entries: list[SuiteEntry] = []
     for path in map(shipped.find, paths):
@@ -52,6 +56,11 @@ def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None)
             entries += random.Random(f"{seed}/planted").sample(suite.planted, min(1, len(suite.planted)))
         else:
             entries.append(SuiteEntry(path))
+    if hosts is not None:
+        hosts_file.load(hosts)
+        entries = [
+            one if one.planted and not one.hosts else replace(one, hosts=os.path.abspath(hosts)) for one in entries
+        ]
     return entries if network is None else [replace(one, network=network) for one in entries]
 
 

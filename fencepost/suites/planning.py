@@ -54,11 +54,12 @@ class Job:
     left_s: float = float("inf")
 
     def shares_servers(self) -> bool:
-        """Return whether the run uses running servers, where a concurrent run would take the same locks."""
+        """Return whether the run uses running servers or SSH hosts, which a concurrent run may need too."""
         try:
-            return bool(self.entry.load().servers)
+            scenario = self.entry.load()
         except ScenarioError:
             return False
+        return bool(scenario.servers) or scenario.on_hosts
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,9 +17,17 @@ RETRY_INTERVAL_S = 0.1
 
 
 class HostAgents(Agents):
-    """The client for the agents on SSH hosts. It retries a request if the connection fails; all are safe to repeat."""
+    """The client for the agents on SSH hosts. It retries a request if the connection fails; all are safe to repeat.
+
+    An agent that stays silent through all retries is lost. That ends the run, so no later request waits for it.
+    """
 
     _answer_max = ENCODED_BYTES_MAX
+
+    def __init__(self) -> None:
+        super().__init__()
+        #: Why each lost agent cannot be reached, by node.
+        self.lost: dict[str, str] = {}
 
     async def unreached(self) -> list[str]:
         """Test the connections between all nodes, and return a message for each node that some peer cannot reach.
@@ -44,10 +52,11 @@ class HostAgents(Agents):
     async def _ask(self, name: str, request: Mapping[str, Any]) -> Any:
         clock = asyncio.get_running_loop().time
         deadline = clock() + RETRY_BUDGET_S
-        while True:
+        while name not in self.lost:
             try:
                 return await super()._ask(name, request)
-            except AgentUnreachableError:
+            except AgentUnreachableError as problem:
                 if clock() > deadline:
-                    raise
+                    self.lost[name] = str(problem)
                 await asyncio.sleep(RETRY_INTERVAL_S)
+        raise AgentUnreachableError(self.lost[name])

@@ -1,7 +1,8 @@
 """An SSH connection to one host, for running commands and forwarding ports.
 
-A lost connection is re-established on its next use, and this is reported. All calls block and are thread-safe;
-`paramiko` runs one thread per connection.
+A lost connection is re-established on its next use, and this is reported. If that fails, the host counts as lost, and
+every later call fails at once: many threads use a connection, and would each wait in turn. All calls block and are
+thread-safe; `paramiko` runs one thread per connection.
 """
 
 from __future__ import annotations
@@ -70,6 +71,8 @@ class Connection:
         self._lock = threading.Lock()
         self._closed = False
         self._lost = False
+        #: Why the connection could not be restored.
+        self.failure: str | None = None
 
     def connect(self) -> None:
         """Connect, unless already connected."""
@@ -97,6 +100,25 @@ class Connection:
             raise PlaceError(f"{self.host}: {'; '.join(lines) or f'exit code {done.code}'} ({command[0]})")
         return done.output
 
+    def start(self, command: Sequence[str], stdin: bytes) -> paramiko.Channel:
+        """Start a command on the host, and return its channel, whose input stays open after `stdin`."""
+        try:
+            return self._start(command, stdin)
+        except ConnectionLostError:
+            return self._start(command, stdin)
+
+    def _start(self, command: Sequence[str], stdin: bytes) -> paramiko.Channel:
+        transport = self._transport()
+        try:
+            channel = transport.open_session(timeout=CHANNEL_BUDGET_S)
+            channel.exec_command(for_any_shell(command))
+            channel.sendall(stdin)
+        except (paramiko.SSHException, EOFError, OSError) as problem:
+            raise ConnectionLostError(
+                f"the SSH connection to {self.host} was lost: {_error_text(problem)}"
+            ) from problem
+        return channel
+
     def open(self, port: int) -> paramiko.Channel:
         """Open a channel to a loopback port of the host. Raises OSError if nothing listens there."""
         deadline = time.monotonic() + RECONNECT_BUDGET_S
@@ -123,6 +145,8 @@ class Connection:
         with self._lock:
             if self._closed:
                 raise PlaceError(f"the connection to {self.host} was closed")
+            if self.failure is not None:
+                raise PlaceError(self.failure)
             if self._client is not None:
                 transport = self._client.get_transport()
                 if transport is not None and transport.is_active():
@@ -139,8 +163,11 @@ class Connection:
                 self._client = self._connect()
                 break
             except OSError as problem:
-                if not self._lost or time.monotonic() > began + RECONNECT_BUDGET_S:
-                    raise PlaceError(self._unreachable(problem)) from problem
+                if not self._lost:
+                    raise PlaceError(f"{self.host} can't be reached: {_error_text(problem)}") from problem
+                if time.monotonic() > began + RECONNECT_BUDGET_S:
+                    self.failure = f"{self.host} can't be reached any more: {_error_text(problem)}"
+                    raise PlaceError(self.failure) from problem
                 time.sleep(RECONNECT_POLL_S)
         if self._lost:
             self._lost = False
@@ -151,17 +178,15 @@ class Connection:
         assert transport is not None
         return transport
 
-    def _unreachable(self, problem: OSError) -> str:
-        what = "can't be reached any more" if self._lost else "can't be reached"
-        return f"{self.host} {what}: {_error_text(problem)}"
-
     def _connect(self) -> paramiko.SSHClient:
         """Connect once. Raises OSError for possibly transient network failures and PlaceError for permanent ones."""
         host = self.host
         client = paramiko.SSHClient()
         known = keys.KnownKeys(host, accept_new=self._accept_new)
         client.set_missing_host_key_policy(known)
-        sock = socket.create_connection((host.address, host.port), CONNECT_BUDGET_S)
+        sock = socket.create_connection(
+            (host.address, host.port), RECONNECT_BUDGET_S if self._lost else CONNECT_BUDGET_S
+        )
         try:
             self._log_in(client, known, sock)
         except BaseException:

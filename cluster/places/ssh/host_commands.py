@@ -5,17 +5,19 @@ from __future__ import annotations
 import io
 import json
 import tarfile
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path, PurePosixPath
 from typing import Any
+
+import paramiko
 
 from cluster.errors import PlaceError
 from cluster.places import host_maintenance_script
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_config import PYTHON_MIN, Host
-from cluster.places.ssh.host_info import HostInfo
+from cluster.places.ssh.host_info import HostInfo, InstalledProgram
 from cluster.redaction import redact_bytes
 
 #: The timeout for an inspection. Python takes a second or two to start on a loaded host.
@@ -87,17 +89,34 @@ class RemoteHost:
         """Return the absolute working directory for runs."""
         return str(PurePosixPath(home) / self.host.folder)
 
+    def ask_for_turn(self) -> paramiko.Channel:
+        """Start the process that waits for the turn on this host and keeps it. Return its channel."""
+        command = [self.host.python, "-c", _FIRST_PART, "turn", str(self.host.node_port)]
+        return self.connection.start(command, _script_with(b""))
+
+    def program(self, name: str, version_arguments: Sequence[str]) -> InstalledProgram | None:
+        """Identify an installed program, as the user who runs the node. Return None if there is none of that name."""
+        found = self._as_user(["program", name, *version_arguments], b"")
+        return None if found is None else InstalledProgram(**found)
+
+    def has_files(self, program: str, digests: Mapping[str, str]) -> bool:
+        """Return whether a program's installation has the files with these relative paths and digests."""
+        return bool(self._as_user(["has", program], json.dumps(digests).encode()))
+
+    def _as_user(self, arguments: Sequence[str], stdin: bytes) -> Any:
+        command = [self.host.python, "-c", _FIRST_PART, *arguments]
+        budget_s = INSPECTION_BUDGET_S + host_maintenance_script.VERSION_BUDGET_S
+        return json.loads(self.connection.output(command, stdin=_script_with(stdin), budget_s=budget_s, again=True))
+
     def lay_out(self, run: str, folder: str, mark: Mapping[str, str], wheel: Path) -> str:
         """Create the run directory on the host, write its ownership marker first, and upload the wheel.
 
         Return the PYTHONPATH for the agent.
         """
         own = f"{folder}/{run}"
-        source = _SCRIPT.read_bytes()
         self.connection.output(
             [self.host.python, "-c", _FIRST_PART, "lay-out", folder, run, wheel.name],
-            stdin=b"%d\n%b%b\n%b"
-            % (len(source), source, json.dumps({**mark, "run": run}).encode(), wheel.read_bytes()),
+            stdin=_script_with(b"%b\n%b" % (json.dumps({**mark, "run": run}).encode(), wheel.read_bytes())),
             budget_s=UPLOAD_BUDGET_S,
         )
         return f"{own}/compiled:{own}/{wheel.name}"
@@ -153,6 +172,12 @@ class RemoteHost:
             sudo=self.sudo,
             again=True,
         )
+
+
+def _script_with(stdin: bytes) -> bytes:
+    """Return the input for `_FIRST_PART` that runs the script with `stdin`."""
+    source = _SCRIPT.read_bytes()
+    return b"%d\n%b%b" % (len(source), source, stdin)
 
 
 def _unpack(archive: bytes, folder: Path) -> None:

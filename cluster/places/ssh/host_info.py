@@ -1,10 +1,23 @@
-"""The result of inspecting a host."""
+"""The results of inspecting a host."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from cluster.image.content import Target, machine_name
+
+
+@dataclass(frozen=True, slots=True)
+class InstalledProgram:
+    """A server's program on a host.
+
+    `version` is the first line of its version output, if any, and `sha256` the digest of its file. `code_sha256` covers
+    both and, if the program is a script, the files of its installation that it names.
+    """
+
+    version: str
+    sha256: str
+    code_sha256: str
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,10 +20,11 @@ import secrets
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 
+from cluster.code_identity import Subject
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
@@ -45,7 +46,7 @@ from cluster.places.base import (
 from cluster.places.link_interface import LinkDelegation
 from cluster.places.ownership_markers import Harness
 from cluster.places.processes import control_files, data_folder
-from cluster.places.ssh import cleanup_records, preflight
+from cluster.places.ssh import cleanup_records, installed, preflight
 from cluster.places.ssh.agent_client import HostAgents
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.cleanup_records import RunResources
@@ -55,6 +56,7 @@ from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.host_info import HostInfo
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports, packages
+from cluster.systems.server import Server
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -154,8 +156,29 @@ class SshPlace(LinkDelegation):
         preflight.prepare(hosts, say, accept_new=accept_new)
 
     def system_version(self) -> str | None:
-        """Return a fixed description instead of a version, which is unknown until the servers start on the hosts."""
-        return f"{self.system.name}, as installed on the hosts" if packages(self.system) else None
+        """Return the version that the server's program reports on the hosts. Raises PlaceError."""
+        if self._installation is not None and self._installation.version is not None:
+            return self._installation.version
+        is_installed = self._installation is not None or packages(self.system)
+        return f"{self.system.name}, as installed on the hosts" if is_installed else None
+
+    def installed_program(self) -> Subject | None:
+        return None if self._installation is None else self._installation.subject()
+
+    def has_installed(self, artefact: Path) -> bool:
+        return isinstance(self.system, Server) and installed.has_artefact(self.system, self._hosts, artefact)
+
+    def notices(self) -> Sequence[str]:
+        if self._installation is None or not self._installation.is_mixed:
+            return ()
+        return [f"the hosts run different releases: {self._installation.version}"]
+
+    @cached_property
+    def _installation(self) -> installed.Installation | None:
+        """What the hosts have of the server's program; None if the system names no program."""
+        if not isinstance(self.system, Server) or not hasattr(self.system, "program"):
+            return None
+        return installed.Installation.of(self.system, self._hosts)
 
     async def start(self) -> None:
         try:
@@ -170,7 +193,7 @@ class SshPlace(LinkDelegation):
     async def _lay_out(self) -> None:
         made = await all_of(self._call(self._connect, node, host) for node, host in self._hosts.items())
         self._nodes = {node.name: node for node in made}
-        self._check()
+        await self._call(self._check)
         if self._equipment & FOR_ROOT:
             self._probes = probe_ports(node.look.ports for node in made)
         # Record the run before creating anything on a host.
@@ -206,8 +229,17 @@ class SshPlace(LinkDelegation):
                 problems.append(
                     f"{node.remote.host} is this machine: partitions would also cut off the harness; use another host"
                 )
+        problems += self._without_program()
         if problems:
             raise PlaceError("; ".join(problems))
+
+    def _without_program(self) -> list[str]:
+        """Return a message for each host that lacks the server's program, if that is given by its path."""
+        program = getattr(self.system, "program", "")
+        if self._installation is None or not program.startswith("/"):  # a launch script may search further
+            return []
+        lacking = (self._hosts[node] for node, found in self._installation.programs.items() if found is None)
+        return [f"{host} has no executable {program}: install {self.system.name} there" for host in lacking]
 
     def _upload(self, node: _Node, archive: Path) -> int:
         """Upload Fencepost's wheel to the node's host and start the agent there. Return the agent's loopback port."""
@@ -410,7 +442,7 @@ class SshPlace(LinkDelegation):
         problems: list[str] = []
         try:
             if self._forwards:
-                stopping = (self.stop_node(node) for node in self._nodes)
+                stopping = (self.stop_node(node) for node in self._nodes if node not in self._agents.lost)
                 outcomes = await asyncio.gather(*stopping, return_exceptions=True)
                 problems += [str(outcome) for outcome in outcomes if isinstance(outcome, PlaceError)]
         finally:

@@ -71,7 +71,7 @@ def wall_clock(found: HostInfo) -> str:
 
 def prepare(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:
     """Check that every host is reachable and meets the basic requirements, and build its wheel. Raises PlaceError
-    listing all problems."""
+    listing all problems. A port that is in use is none yet, since the run may have to wait for its turn."""
     problems: list[str] = []
     looks = inspect_hosts(hosts, accept_new=accept_new)
     for host, found in zip(hosts, looks, strict=True):
@@ -79,7 +79,6 @@ def prepare(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: 
             problems.append(found)
         else:
             say(f"{host}: {describe(found)}")
-            problems += unmet_requirements(host, found)
     if problems:
         raise PlaceError("\n".join(problems))
     for target in dict.fromkeys(found.target for found in looks if not isinstance(found, str)):

@@ -65,4 +65,4 @@ def _moved(case: Case, nodes: Sequence[str], shift: int) -> Case:
 def _nodes(subject: LockUnderTest) -> Sequence[str]:
     """Return the nodes that clients use in turn. A shipped server has none, since `cluster.no-fault` covers it."""
     base = subject.base
-    return () if base.deployment is None else client_nodes(systems.create(base.system), base.node_names())
+    return client_nodes(systems.create(base.system), base.node_names()) if base.is_deployed else ()

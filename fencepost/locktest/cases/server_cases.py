@@ -38,6 +38,8 @@ def is_clustered(base: Scenario) -> bool:
     """Return whether several nodes of the scenario's system form one service."""
     if base.deployment is not None:
         return base.nodes > 1
+    if base.on_hosts and base.nodes == 1:
+        return False
     default, _, most = node_counts(systems.create(base.system))
     # Copies of a server that usually runs alone may not form a cluster, and would each grant the lock.
     return default > 1 and (most is None or most >= CLUSTER_NODES)

@@ -59,7 +59,7 @@ def cluster_of(subject: LockUnderTest) -> Scenario | None:
         return None
     nodes = systems.default_nodes(base.system) if _is_sharded(base) else max(base.nodes, CLUSTER_NODES)
     cluster = with_nodes(base, nodes)
-    if cluster.deployment is not None:
+    if cluster.is_deployed:
         return cluster
     return None if needs_namespaces(cluster) and privileges.unsupported() else cluster
 
@@ -111,7 +111,7 @@ class Plan:
         self.nodes = base.node_names()
         self._tiers = {tier.role for tier in base.deployment.tiers} if base.deployment else set()
         #: A shipped server has been tested before, so by default only what depends on the library is.
-        self._short = base.deployment is None and base.system in systems.names() and not subject.thorough
+        self._short = not base.is_deployed and base.system in systems.names() and not subject.thorough
         #: The roles that faults are aimed at, the most important first. If there are none, each node gets its turn.
         self.roles = tuple(fault_plan.roles(base)) or ((LEADER, FOLLOWER) if fault_plan.has_leader(base) else ())
         self.placements = lock_states.placements(subject, short=self._short, sharded=_is_sharded(base))
@@ -172,13 +172,13 @@ class Plan:
     @property
     def quorum(self) -> Quorum | None:
         """The service's kind of quorum; None if it has yet to be measured. No shipped server's quorum shrinks."""
-        unknown = self.by_majority and self.base.deployment is not None
+        unknown = self.by_majority and self.base.is_deployed
         return self.subject.promises.quorum or self.base.quorum or (None if unknown else "fixed")
 
     @property
     def judges_progress(self) -> bool:
         """Whether a stuck majority is a violation. On a shipped server, the library may be what is stuck."""
-        return self.resilient and self.base.deployment is not None and availability.CLAIM in self.base.checks
+        return self.resilient and self.base.is_deployed and availability.CLAIM in self.base.checks
 
     def _answered(self) -> list[ClusterFault]:
         """Return the faults whose target must answer in the end or, where it cannot, those that are telling without."""

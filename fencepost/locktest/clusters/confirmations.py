@@ -38,7 +38,7 @@ def confirmations(
     def simplicity(cause: Cause) -> tuple[int, bool]:
         return (len(STATES), False) if (one := state(cause)) is None else (STATES.index(one.state), not one.inside)
 
-    is_retold = plan.base.deployment is not None and stored.applies_to(built.case.scenario)
+    is_retold = plan.base.is_deployed and stored.applies_to(built.case.scenario)
     order, reverse = plan.orders(built.script.rounds[0].aim.node, built.roles, fresh)
     for claim in dict.fromkeys(cause.claim for cause in run.causes):
         first, *others = sorted((cause for cause in run.causes if cause.claim == claim), key=simplicity)

@@ -38,7 +38,7 @@ class DeposedRound(QuietRound):
     def _outlast(self, spare: Key) -> str:
         key = Key(self, None, 1)
         script = self.script
-        shipped = script.base.deployment is None and script.base.system in systems.names()
+        shipped = not script.base.is_deployed and script.base.system in systems.names()
         many = _can_crowd(script.subject) and (script.subject.thorough or not shipped)
         # Sessions stay connected, and more of them would fill a server's connection limit for the rest of the case.
         crowd = DeposedRound if script.subject.promises.lease == "session" else self

@@ -187,7 +187,7 @@ class _Cluster:
 
         fork_launcher.current.set(self.launcher)
         # The lines of a library's lock can explain a confirmed failure. Those of a service's client cannot.
-        traced = self.service is None and scenario.deployment is None
+        traced = self.service is None and not scenario.is_deployed
         async with shared_launcher(fork=False, trace=True) if traced else contextlib.nullcontext():
             scenario = _patient(scenario) if self.service is None else scenario
             run = phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service)

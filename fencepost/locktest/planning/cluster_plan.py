@@ -194,7 +194,7 @@ class ClusterPlan:
 
     def _is_required(self, planned: Planned) -> bool:
         plan = self._plan
-        if plan.base.deployment is None or planned.fault not in REQUIRED:
+        if not plan.base.is_deployed or planned.fault not in REQUIRED:
             return False
         if planned.fault.deposes and not plan.roles:  # any node may lead, so each has its turn until the fault has hit
             return planned.fault.name not in self._hit
@@ -223,7 +223,7 @@ class ClusterPlan:
     def _awaits_first_failover(self) -> bool:
         """Return whether a running case may be about to measure the first failover of a user's own service."""
         plan = self._plan
-        if plan.base.deployment is None or not self._deposing or self._pace.failover_s is not None:
+        if not plan.base.is_deployed or not self._deposing or self._pace.failover_s is not None:
             return False
         # A service without a leader never fails over, which shows once each node has been lost.
         losses = sum(failover is not None for *_, failover in self._latest.values())

@@ -260,7 +260,7 @@ class Scheduler:
 
     def _overhead_s(self) -> float:
         """Return how much longer than planned the latest request cases of a user's own replicated service took."""
-        if self._clusters is None or self._subject.base.deployment is None:
+        if self._clusters is None or not self._subject.base.is_deployed:
             return 0
         latest = [one for one in self._done if not one.job.on_cluster][-LATEST_CASES:]
         return statistics.fmean([max(0, one.run.attempt.seconds - one.job.seconds) for one in latest] or [0])

@@ -57,10 +57,10 @@ class Executor:
         self.folder = folder
         self._server = server
         # Clients of a cluster may discover names and addresses, which only its own place knows.
-        discovers = subject.base.deployment is not None or subject.base.nodes > 1 or redirects_clients(server.system)
+        discovers = subject.base.is_deployed or subject.base.nodes > 1 or redirects_clients(server.system)
         self._owner = server if discovers else None
         # A process can hold only one set of network namespaces, and the user's containers may be slow or run only once.
-        self._starts_servers = subject.base.deployment is None and not needs_namespaces(subject.base)
+        self._starts_servers = not subject.base.is_deployed and not needs_namespaces(subject.base)
         self._servers_used = ServersUsed()
         self._numbers = itertools.count(1)
         self._names: Counter[str] = Counter()
@@ -96,7 +96,7 @@ class Executor:
             needs_server = case.alone or bool(adapters.log_patterns(scenario))
             shared = not case.own_server and not (needs_server and self._starts_servers)
             placed = self._shared(scenario, folder) if shared else scenario
-            async with self.load.server(exclusive=case.alone) if shared else contextlib.nullcontext():
+            async with self.load.server(exclusive=case.alone) if shared else self._room_for_own_server():
                 failure = await self._record(case, placed, folder, interrupts, shared=shared)
         outcome = Outcome(scenario, folder, None, failure, enough=interrupts.enough)
         seconds = time.monotonic() - began
@@ -105,6 +105,15 @@ class Executor:
         del self._running[folder.path]
         self.lines |= attempt.lines
         return attempt
+
+    @contextlib.asynccontextmanager
+    async def _room_for_own_server(self) -> AsyncIterator[None]:
+        """Stop the shared nodes during the block if they occupy the hosts. Raises PhaseError, PlaceError."""
+        if not self._subject.base.on_hosts:
+            yield
+            return
+        async with self.load.server(exclusive=True), self._server.nodes_stopped():
+            yield
 
     @contextlib.asynccontextmanager
     async def new_server(self) -> AsyncIterator[None]:
@@ -243,7 +252,7 @@ def _load_of(subject: LockUnderTest, jobs: int | None) -> Load:
         # Here `--jobs` is the number of clusters.
         load = Load(jobs, forks=subject.forks, clusters_min=jobs or 1, only_clusters=True)
     else:
-        load = Load(jobs, forks=subject.forks, light=subject.base.deployment is None)
+        load = Load(jobs, forks=subject.forks, light=not subject.base.is_deployed)
     if fixed_addresses.are_used(subject.base):
         load.clusters_max = 1
     return load

@@ -1,4 +1,4 @@
-"""Recognizes a Compose project of which Docker can run only one copy at a time, because its addresses are fixed."""
+"""Recognizes servers of which only one copy can run at a time, because their addresses are fixed."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ NOTICE = "The project has fixed IPv4 addresses, so only one cluster runs at a ti
 
 
 def are_used(scenario: Scenario) -> bool:
-    """Return whether a service of the scenario's Compose project has a fixed address. Raises PlaceError."""
+    """Return whether the nodes are on SSH hosts, or a Compose service has a fixed address. Raises PlaceError."""
+    if scenario.on_hosts:
+        return True
     deployment = container_fields.for_scenario(scenario)
     if deployment is None or not deployment.files:
         return False

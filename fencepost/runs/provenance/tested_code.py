@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import code_identity, public_names, registry, venvs
-from cluster.code_identity import Subject, SupportsSubjects
+from cluster.code_identity import Subject, SupportsInstalledProgram, SupportsSubjects
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import preferred_modules
 from cluster.libraries.program_adapter import Program, prepare
@@ -44,6 +44,8 @@ class Provenance:
     _clients: list[Subject] = field(default_factory=list)
     _system_files: list[Subject] = field(default_factory=list)
     _program: Subject | None = None
+    #: The release artefact, if the nodes' hosts have it installed.
+    _artefacts: list[Subject] = field(default_factory=list)
     _locations: dict[str, Any] = field(default_factory=dict)
     _copy: code_copy.CodeCopy = field(init=False)
 
@@ -142,9 +144,23 @@ class Provenance:
                 self._program = Subject("server", self.scenario.system, sha256=code_identity.digest(Path(program)))
 
     def add_place(self, place: object) -> None:
-        """Store the configuration of the user's containers, if the place runs any. Raises OSError."""
+        """Store the configuration of the user's containers, or identify the program on their hosts.
+
+        Raises OSError, PlaceError.
+        """
+        if isinstance(place, SupportsInstalledProgram):
+            self._add_installed_program(place)
         if (location := containers.store(self.scenario, place, self.folder)) is not None:
             self._locations[replay_code_lookup.COMPOSE] = location
+
+    def _add_installed_program(self, place: SupportsInstalledProgram) -> None:
+        if (program := place.installed_program()) is None:
+            return
+        is_own = registry.is_own(self.scenario.system)
+        self._program = program if is_own else replace(program, kind="server", name=self.scenario.system)
+        artefact = self.scenario.subject
+        if artefact is not None and Path(artefact).exists() and place.has_installed(Path(artefact)):
+            self._artefacts = [replace(release_artefacts.identify(artefact)[0], kind="file")]
 
     def to_dict(self, server_version: str, place: object) -> dict[str, Any]:
         """Return the `subject`, `components`, `locations` and `left_out` sections of versions.json."""
@@ -154,6 +170,7 @@ class Provenance:
         reported = place.subjects() if isinstance(place, SupportsSubjects) else ()
         parts = [server, *self._clients] if self._system_files else [*self._clients, server]
         components = [self._as_first_recorded(one) for one in (*parts, *reported, *self._system_files)]
+        components += self._artefacts
         public_names.add(*(component.name for component in components))
         chosen = next(one for kinds in _PRECEDENCE for one in components if one.kind in kinds)
         listed = [one.to_dict() for one in components]

@@ -56,8 +56,8 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
     yield from _names(scenario)
     if scenario.test is not None and scenario.library is None:
         yield RuleViolation("test", "this field without a library", "`library:`, the adapter to test", ("library",))
-    if scenario.test is not None and scenario.place != "local" and scenario.deployment is None:
-        remedy = "local, or `compose` or `image`: a test starts its own servers"
+    if scenario.test is not None and scenario.place != "local" and not scenario.is_deployed:
+        remedy = "local, ssh, or `compose` or `image`: a test starts its own servers"
         yield RuleViolation("place", f"{scenario.place} for a test", remedy)
     if scenario.fail_on_log and scenario.servers:
         yield RuleViolation(

@@ -303,7 +303,7 @@ def fuzz_cluster(story, seeds, promises):
 def fuzz(request, monkeypatch):
     """Return a function that gives the exit code of `fuzz` on a cluster, if each seed's run follows the story.
 
-    A Compose project gets the cluster search, and a cluster at `docker` or `ssh` one run per seed.
+    A Compose project gets the cluster search, and a cluster at `docker` one run per seed.
     """
     monkeypatch.setattr(Plan, "no_disks", None)
     return lambda story, seeds=(0,), **promises: request.param(story, seeds, promises)

@@ -1,0 +1,26 @@
+"""Reserves a scenario's SSH hosts for one run, test or search."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+
+from fencepost.scenario import Scenario, hosts_file
+
+
+def taken(scenario: Scenario, say: Callable[[str], object]) -> contextlib.AbstractContextManager[None]:
+    """Return a block that begins once no other run uses the scenario's hosts, if it has any. Raises PlaceError."""
+    if not scenario.on_hosts:
+        return contextlib.nullcontext()
+    from cluster.places.ssh import turns  # paramiko is slow to import
+
+    return turns.taken(hosts_file.for_scenario(scenario)[: scenario.nodes], say)
+
+
+def lost(scenario: Scenario) -> str | None:
+    """Return why a reserved host cannot be reached any more; None if all can."""
+    if not scenario.on_hosts:
+        return None
+    from cluster.places.ssh import turns  # paramiko is slow to import
+
+    return turns.lost()
