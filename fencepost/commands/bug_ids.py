@@ -1,17 +1,22 @@
-"""Finds a bug by the ID that a test or a suite printed, for `repro` and `explain`."""
+"""Finds a bug by the ID that a test or a suite printed, for `repro`, `explain` and `open`."""
 
 from __future__ import annotations
 
 import contextlib
 import re
 from collections.abc import Iterator
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
+from fencepost.atomic_files import document
 from fencepost.exits import UserError
 from fencepost.findings import storage
 from fencepost.locktest.results import bug_entries, result
+from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
+from fencepost.run_folder import RunFolder
+from fencepost.store.last_suite import SuiteRun
 
 
 def is_id(argument: Path) -> bool:
@@ -39,6 +44,26 @@ def find(bug_id: str, store: Path) -> Found:
             f"{bug_id}: no test or suite in {store} found this bug; use --store to name the directory of runs"
         )
     return in_test
+
+
+def of_suite(suite: SuiteRun) -> list[Found]:
+    """Return those bugs of a suite run that are still stored, the worst first."""
+    found = []
+    for folder in suite.bugs:
+        findings = (finding.shown for finding in storage.load(folder.parent) if finding.id == folder.name)
+        if (entry := next(chain(findings, bug_entry.read(folder)), None)) is not None:
+            found.append(Found(entry, folder))
+    return found
+
+
+def report_of(bug: Found) -> Path | None:
+    """Return the page that shows a bug. A finding of an earlier release has only that of its run."""
+    if bug.folder is None:
+        return None
+    folders = [bug.folder]
+    if run := document(bug.folder / "finding.json").get("run"):
+        folders.append(bug.folder.parent.parent / run)
+    return next((page for folder in folders if (page := RunFolder(folder).report).is_file()), None)
 
 
 def of_failure(failure: result.Failure, test: Path) -> Found:

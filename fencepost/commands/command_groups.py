@@ -39,7 +39,7 @@ SECTIONS = {
         ("runs", "run", "List the stored runs, newest first."),
     ],
     "Nightly suites and releases": [
-        ("suite", "suite", "Run many scenarios, and fail on new bugs."),
+        ("suite", "suite", "Run many scenarios. With --fail-on new, only new bugs fail."),
         ("audit", "audit", "Test a release and keep verifiable evidence."),
         ("diff", "diff_and_gc", "Compare two versions, scenario by scenario."),
         ("serve", "serve", "Browse runs and findings."),

@@ -27,18 +27,22 @@ from fencepost.report import bug_entry, explanation_text, timeline_drawing
 from fencepost.report import explanation as story
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.store import last_suite
 from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 
 
-RunArgument = Annotated[Path, typer.Argument(metavar="RUN", help="A run directory, such as store/latest.")]
+RunArgument = Annotated[
+    Path | None,
+    typer.Argument(metavar="ID|RUN", help="A bug ID or a run directory. Default: the last run, test or suite."),
+]
 
 
 @app.command()
 def explain(
-    run: Annotated[Path, typer.Argument(metavar="ID|RUN", help="A bug ID or a run directory.")] = Path("store/latest"),
+    run: RunArgument = None,
     claim: Annotated[str | None, typer.Option(metavar="NAME", help="Explain a failure of this check.")] = None,
     number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Explain the N-th failure.")] = 1,
     store: StoreOption = Path("store"),
@@ -46,13 +50,15 @@ def explain(
 ) -> None:
     """Show a failure step by step.
 
-    Prints a diagram, the sequence of events and their meaning. RUN may also be a history file. Exits with
-    1 if there is a violation, otherwise with 0.
+    Prints a diagram, the sequence of events and their meaning. After a test or a suite, the default is its worst
+    bug. RUN may also be a history file. Exits with 1 if there is a violation, otherwise with 0.
     """
     bug = None
-    if run == Path("store/latest"):
-        run = store / "latest"
-    if bug_ids.is_id(run):
+    suite = last_suite.read(store) if run is None else None
+    run = _or_latest(run, store)
+    if suite is not None:
+        bug = _bug_of_suite(suite, claim, number, as_json)
+    elif bug_ids.is_id(run):
         bug = bug_ids.find(str(run), store)
     elif (test := result.read(run)) is not None:
         bug = bug_ids.of_failure(_failure(test, run, claim, number, as_json), run)
@@ -106,12 +112,33 @@ def explain(
     raise Finished(Exit.VIOLATED)
 
 
+def _or_latest(run: Path | None, store: Path) -> Path:
+    return store / "latest" if run is None or run == Path("store/latest") else run
+
+
 def _undecided(results: checker.Results, claim: str | None) -> Iterator[str]:
     """Yield the first reason of each check without a verdict. Otherwise "no check failed" would read as a pass."""
     for name, checked in results.claims.items():
         doubts = [one for one in checked.findings if one.verdict is checker.Verdict.UNKNOWN]
         if doubts and claim in (None, name):
             yield indented(f"Undecided: {name}: {vocabulary.with_adapter_names(doubts[0].message)}")
+
+
+def _bug_of_suite(suite: last_suite.SuiteRun, claim: str | None, number: int, as_json: bool) -> bug_ids.Found:
+    """Return the `number`-th bug of a suite run, as `_failure` does for a test."""
+    bugs = [bug for bug in bug_ids.of_suite(suite) if claim in (None, bug.entry.claim)]
+    if not bugs and suite.bugs and claim is None:
+        raise UserError(
+            f"{suite.folder.path}: the suite's findings have been deleted; its report.html still shows them"
+        )
+    if not bugs:
+        what = "no bug" if claim is None else f"no bug of {claim}"
+        lines = [f"{suite.folder.path}: the suite found {what}", *(f"Undecided: {gap}" for gap in suite.gaps)]
+        bug_entry.show(map(indented, lines), make_console(as_json))
+        raise Finished(Exit.VALID)
+    if number > len(bugs):
+        raise UserError(f"--finding: found {number}; expected at most {len(bugs)}, the number of bugs")
+    return bugs[number - 1]
 
 
 def _failure(
@@ -148,11 +175,28 @@ def _results(path: Path) -> tuple[checker.Results, Sequence[Event]]:
 
 
 @app.command("open")
-def open_report(run: RunArgument = Path("store/latest")) -> None:
-    """Open a run's report in the browser, or print its path if there is no browser."""
-    report = RunFolder(run).report
-    if not report.is_file():
-        raise UserError(f"{run}: has no report.html; `fencepost check {run} --report FILE` creates one")
-    if not webbrowser.open(report.resolve().as_uri()):
+def open_report(run: RunArgument = None, store: StoreOption = Path("store")) -> None:
+    """Open a report in the browser, or print its path if there is no browser.
+
+    After a suite, the default is the report of its worst bug, or else the suite's page.
+    """
+    report, section = _report(run, store)
+    if not webbrowser.open(report.resolve().as_uri() + section):
         print(indented(str(report.resolve())))
     raise Finished(Exit.VALID)
+
+
+def _report(run: Path | None, store: Path) -> tuple[Path, str]:
+    """Return the page to open, and the fragment of its URL that selects a bug. Raises UserError."""
+    if run is not None and bug_ids.is_id(run):
+        bug = bug_ids.find(str(run), store)
+        if (report := bug_ids.report_of(bug)) is None:
+            raise UserError(f"{run}: this bug has no stored report; `fencepost explain {run}` shows it")
+        return report, f"#{bug.entry.id}"
+    if run is None and (suite := last_suite.read(store)) is not None:
+        worst = map(bug_ids.report_of, bug_ids.of_suite(suite)[:1])
+        return next(worst, None) or suite.folder.report, ""
+    folder = RunFolder(_or_latest(run, store))
+    if not folder.report.is_file():
+        raise UserError(f"{folder.path}: has no report.html; `fencepost check {folder.path} --report FILE` creates one")
+    return folder.report, ""

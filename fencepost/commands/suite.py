@@ -31,7 +31,7 @@ from fencepost.commands.simulation_options import EngineOption, engine_named
 from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted as accepted_file
 from fencepost.suites import entry_runner as suites
-from fencepost.suites import findings_update, latest_releases, local_workers, runner, tables
+from fencepost.suites import findings_update, latest_releases, local_workers, page, runner, tables
 from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.finding_replays import FindingReplays
@@ -97,6 +97,9 @@ def suite(
     markdown: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Write the summary as Markdown, for CI.")
     ] = None,
+    html: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Write a copy of the suite's page, for CI to publish.")
+    ] = None,
     metrics: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Write metrics in the OpenMetrics format.")
     ] = None,
@@ -115,9 +118,9 @@ def suite(
     In JUnit XML, violations, missed expectations and too little coverage are failures of different types. A missing
     verdict, an interrupted run, a harness failure and a bad file are errors.
     """
-    reports = Reports(junit, summary, markdown, metrics)
+    reports = Reports(junit, summary, markdown, metrics, html)
     reports.withdraw()
-    for path in filter(None, (junit, summary, markdown, metrics)):
+    for path in filter(None, (junit, summary, markdown, metrics, html)):
         expect_writable(path)
     conditions = parse_fail_on(fail_on, (ANY, NEW, SAFETY))
     cluster = None if engine is None else engine_named(engine, jobs)
@@ -179,6 +182,8 @@ def suite(
         found = replace(found, notes=(*found.notes, *plan.notes()))
     journal.end(result.exit)
     tables.show(result, found, console)
+    if (written := page.store(journal.path, result, found)) is not None:
+        console.print(f"Report: {escape_controls(str(written))}", markup=False, highlight=False, soft_wrap=True)
     _warn(filter(None, (found.problem, *found.notes)), console)
     for path, write in reports.writers(result, found):
         try:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from fencepost.atomic_files import has_earlier_output, write_json, write_text
-from fencepost.suites import junit, markdown, metrics
+from fencepost.suites import junit, markdown, metrics, page
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.summary import Summary
 
@@ -23,6 +23,7 @@ class Reports:
     summary: Path | None
     markdown: Path | None
     metrics: Path | None
+    html: Path | None = None
 
     def writers(self, result: Summary, found: SuiteFindings) -> Iterator[tuple[Path, Callable[[Path], None]]]:
         """Yield each wanted path, and the function that writes the report there. That raises OSError."""
@@ -31,6 +32,7 @@ class Reports:
             (self.summary, lambda path: write_json(path, result.to_dict() | found.to_dict())),
             (self.markdown, lambda path: write_text(path, markdown.page(result, found))),
             (self.metrics, lambda path: write_text(path, metrics.page(result, found))),
+            (self.html, lambda path: write_text(path, page.render(result, found, path.parent))),
         ]
         yield from ((path, write) for path, write in writers if path is not None)
 
