@@ -78,7 +78,7 @@ def run(
     With `exit_first`, the test ends at the first confirmed failure that is not tolerated. With `dask`, its workers run
     the cluster cases. A suite passes `file_bugs`. Without `with_bugs`, the caller prints the confirmed bugs.
     """
-    subject = subject_of(scenario)
+    subject = subject_of(host_turn.with_limits(scenario))
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
         raise UserError(f"--engine needs root with {scenario.system}; or give its nodes as containers, with --compose")
 

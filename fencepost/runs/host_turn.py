@@ -1,11 +1,21 @@
-"""Reserves a scenario's SSH hosts for one run, test or search."""
+"""Reserves a scenario's SSH hosts for one run, test or search, and asks which faults they allow."""
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
+from dataclasses import replace
 
 from fencepost.scenario import Scenario, hosts_file
+
+
+def with_limits(scenario: Scenario) -> Scenario:
+    """Return the scenario with the capabilities that its hosts, if it has any, rule out. Raises PlaceError."""
+    if not scenario.on_hosts:
+        return scenario
+    from cluster.places.ssh import preflight  # paramiko is slow to import
+
+    return replace(scenario, unavailable=preflight.unavailable(hosts_file.for_scenario(scenario)[: scenario.nodes]))
 
 
 def taken(scenario: Scenario, say: Callable[[str], object]) -> contextlib.AbstractContextManager[None]:

@@ -35,7 +35,7 @@ _UNDECLARED = {
 def capabilities(scenario: Scenario) -> frozenset[Capability]:
     """Return the fault capabilities of the scenario's place with its system. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
-    able = usable(places.capabilities(scenario.place, scenario.deployment), system)
+    able = usable(places.capabilities(scenario.place, scenario.deployment), system).difference(scenario.unavailable)
     return able | harness_capabilities(scenario.place, library=scenario.library is not None)
 
 

@@ -12,6 +12,7 @@ from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, C
 from cluster.address import split_address
 from cluster.container_spec import Deployment
 from cluster.places import node_names
+from cluster.places.base import Capability
 from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.systems.base import Address
 from cluster.systems.credentials import Tls
@@ -195,6 +196,8 @@ class Scenario:
     expiry_factor: float | None = None
     #: Regular expressions that no line of a node's log may match, beside those of the adapter.
     fail_on_log: tuple[str, ...] = ()
+    #: The capabilities that its hosts rule out, with the reasons, if a test has asked them. It is not part of the file.
+    unavailable: Mapping[Capability, str] = field(default_factory=dict, compare=False)
 
     def node_names(self) -> tuple[str, ...]:
         """Return the names of the Compose services that are the nodes, or else n1, n2, ..."""

@@ -55,6 +55,7 @@ from cluster.places.ssh.forward import Forward
 from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.host_info import HostInfo
+from cluster.places.ssh.preflight import FOR_ROOT
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports, packages
 from cluster.systems.server import Server
 
@@ -66,17 +67,6 @@ DIRECT_BUDGET_S = 1.5
 #: The keep-alive interval. An agent that gets no requests eventually stops its node.
 HEARTBEAT_S = 60.0
 THREADS_PER_HOST = 4
-
-#: The capabilities that need root on a host.
-FOR_ROOT = frozenset(
-    {
-        Capability.CUT_LINKS,
-        Capability.CUT_PORTS,
-        Capability.CUT_CLIENTS,
-        Capability.LOSE_PACKETS,
-        Capability.TURN_WALL_CLOCKS,
-    }
-)
 
 logger = logging.getLogger(__name__)
 
@@ -109,6 +99,7 @@ class SshPlace(LinkDelegation):
         Capability.CUT_POWER,
         Capability.RUN_COMMANDS,
         Capability.REPLACE_IMAGES,
+        Capability.HOST_CLIENTS,
     }
 
     def __init__(

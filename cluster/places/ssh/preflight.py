@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster.errors import PlaceError
 from cluster.image import ssh_wheel
+from cluster.places.base import Capability
 from cluster.places.processes import vdso_clock
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_commands import RemoteHost
@@ -14,6 +15,17 @@ from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.host_info import HostInfo
 
 THREADS = 32
+
+#: The capabilities that need root on a host.
+FOR_ROOT = frozenset(
+    {
+        Capability.CUT_LINKS,
+        Capability.CUT_PORTS,
+        Capability.CUT_CLIENTS,
+        Capability.LOSE_PACKETS,
+        Capability.TURN_WALL_CLOCKS,
+    }
+)
 
 
 def inspect_hosts(hosts: Sequence[Host], *, accept_new: bool = False) -> list[HostInfo | str]:
@@ -41,12 +53,33 @@ def unmet_requirements(host: Host, found: HostInfo, *, root: bool = False) -> li
             f"{host}: port {host.node_port} is in use, perhaps by leftovers of another run (remove them with "
             "`fencepost clean --hosts FILE`); set `node_port` in the hosts file to use another port"
         )
-    if root and found.rights:
-        remedy = "log in as root, or let the user use sudo without a password (NOPASSWD in /etc/sudoers.d)"
-        problems.append(f"{host}: partitions and wall-clock faults need root: {found.rights}; {remedy}")
-    elif root and not found.filters:
-        problems.append(f"{host}: no packet filter is installed: apt-get install nftables (or iptables)")
+    if root and (problem := _root_problem(host, found)):
+        problems.append(problem)
     return problems
+
+
+def _root_problem(host: Host, found: HostInfo) -> str | None:
+    if found.rights:
+        remedy = "log in as root, or let the user use sudo without a password (NOPASSWD in /etc/sudoers.d)"
+        return f"{host}: partitions and wall-clock faults need root: {found.rights}; {remedy}"
+    return None if found.filters else f"{host}: no packet filter is installed: apt-get install nftables (or iptables)"
+
+
+def unavailable(hosts: Sequence[Host]) -> dict[Capability, str]:
+    """Return the capabilities that one of the hosts rules out, each with the reason. Raises PlaceError."""
+    looks = inspect_hosts(hosts)
+    if problems := [found for found in looks if isinstance(found, str)]:
+        raise PlaceError("\n".join(problems))
+    reasons: dict[Capability, str] = {}
+    for host, found in zip(hosts, looks, strict=True):
+        assert isinstance(found, HostInfo)
+        if problem := _root_problem(host, found):
+            reasons = dict.fromkeys(FOR_ROOT, problem) | reasons
+        if problem := wall_clock(found):
+            reasons.setdefault(Capability.TURN_WALL_CLOCKS, f"{host}: {problem}")
+        if "nft" not in found.filters:
+            reasons.setdefault(Capability.LOSE_PACKETS, f"{host}: packet loss needs nftables")
+    return reasons
 
 
 def describe(found: HostInfo) -> str:

@@ -6,11 +6,12 @@ Their cases are never planned, so the test would otherwise pass without a word a
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from cluster.places.networks import privileges
 from cluster.places.processes import faketime, vdso_clock
 from fencepost.locktest.cases import server_cases
-from fencepost.locktest.clusters import disk_faults
+from fencepost.locktest.clusters import disk_faults, faults
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
@@ -18,7 +19,7 @@ from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 
 def record(subject: LockUnderTest, plan: Plan | None, omissions: Omissions) -> None:
     """Record each such kind as not tested. The test is incomplete if `-k` selected one."""
-    for row, reason in (*_of_cluster(subject, plan), *_of_clocks(subject, plan)):
+    for row, reason in (*_of_cluster(subject, plan), *_of_clocks(subject, plan), *_of_hosts(subject, plan)):
         omissions.not_supported(row, reason, blocks=bool(subject.spec.only))
 
 
@@ -42,7 +43,23 @@ def _of_clocks(subject: LockUnderTest, plan: Plan | None) -> Iterator[tuple[str,
         yield from ((row, problem) for row in rows)
 
 
+def _of_hosts(subject: LockUnderTest, plan: Plan | None) -> Iterator[tuple[str, str]]:
+    base = subject.base
+    if plan is None or not base.on_hosts:
+        return
+    if not subject.spec.only:
+        yield faults.CLIENTS_SPLIT, "all clients run on this machine, so none can be cut off together with a host"
+    possible = {one.name for one in plan.planned()}
+    for able, reason in base.unavailable.items():
+        wanted = Plan(subject, replace(plan.base, unavailable=dict.fromkeys(base.unavailable.keys() - {able}, "")))
+        yield from (
+            (one.fault.row, reason) for one in wanted.planned() if one.name not in possible and plan.selects(one)
+        )
+
+
 def _clock_problem(place: str) -> str | None:
+    if place == "ssh":  # the hosts decide
+        return None
     if place == "local":
         problem = vdso_clock.refusal()
         return problem if problem and faketime.library() is None else None
