@@ -120,6 +120,8 @@ CAMPAIGN_RAISED = "campaign_raised"
 
 #: In the value of an acquire's outcome: for how long the call first created a further instance of the adapter.
 SETUP_MS = "setup_ms"
+#: In the completion of a call that hung: the file, line and function of each of its frames, innermost first.
+STACK = "stack"
 
 #: Set in the value of a client's first grant if its adapter builds a lock object that no later acquire can use.
 SINGLE_USE = "single_use"

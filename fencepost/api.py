@@ -24,10 +24,10 @@ from fencepost.exits import Exit, UserError
 from fencepost.import_isolation import own_packages
 from fencepost.locktest.results import result as locktest
 from fencepost.locktest.results.terminal import details
-from fencepost.report import explanation, explanation_text
+from fencepost.report import bug_entry, explanation
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results import bug_report
 from fencepost.runs.results.caveats import caveats
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.stored_results import results_of
 
 
@@ -78,7 +78,7 @@ class Result:
 
     @own_packages()
     def explain(self, width: int = 100) -> str:
-        """Explain the most informative violation step by step, or say why there is no verdict."""
+        """Return the entry of each bug, as `fencepost explain` prints it, or say why there is no verdict."""
         return "\n".join(self._explanation(width))
 
     def _explanation(self, width: int) -> Iterator[str]:
@@ -87,10 +87,13 @@ class Result:
             return
         if self.failure is not None:
             yield f"Fencepost failed: {self.failure}"
-        for found in explanation.in_reading_order(self.results)[:1]:
-            stored = StoredRun(RunFolder(self.folder))
-            told = explanation.explain_finding(*found, read(self.history).events, stored.drawing_options, stored.wire)
-            yield from explanation_text.lines(explanation.with_logs(told, stored.folder), width)
+        folder = RunFolder(self.folder)
+        for _, finding in explanation.in_reading_order(self.results)[:1]:
+            entries = [entry for entry in bug_entry.read(self.folder) if entry.steps]
+            for entry in entries or [
+                bug_report.entry_of(bug_report.recorded(folder, finding, read(self.history).events))
+            ]:
+                yield from (entry.text(width), "")
         if self.results.coverage_short:
             yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():

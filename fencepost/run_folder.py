@@ -13,6 +13,7 @@ from fencepost.atomic_files import document
 
 #: The file in `nodes/` that holds the `Origin`.
 ORIGIN = "origin.json"
+_TIMED = ".timed.log"
 
 
 class Origin(msgspec.Struct, frozen=True):
@@ -96,6 +97,13 @@ class RunFolder(msgspec.Struct, frozen=True):
     def timed_log(self, node: str) -> Path:
         """Return the path of a node's output during the run, with each line's time on the history's clock."""
         return self.path / "nodes" / node / "timed.log"
+
+    def timed_client_log(self, client: str) -> Path:
+        """Return the path of a client's output, in the form of `timed_log`."""
+        return self.path / "clients" / f"{client}{_TIMED}"
+
+    def timed_client_logs(self) -> dict[str, Path]:
+        return {file.name.removesuffix(_TIMED): file for file in sorted(self.path.glob(f"clients/*{_TIMED}"))}
 
     @property
     def versions(self) -> Path:

@@ -70,6 +70,7 @@ def main(fd: str, *adapter: str) -> None:
         for name in ("call_dispatch", "fork_server", "call_routing", "subreaper", "private_network", "line_trace")
     )
     request_sites = importlib.import_module(f"{RUNTIME}.request_sites")
+    stack_dumps = importlib.import_module(f"{RUNTIME}.stack_dumps")
     file_operations = importlib.import_module(f"{RUNTIME}.file_operations")
     if file_operations.VARIABLE in os.environ:
         file_operations.install()
@@ -87,6 +88,7 @@ def main(fd: str, *adapter: str) -> None:
     channel.set_inheritable(False)
     channel.setblocking(True)  # the library may have set a default timeout for sockets
     private_network.enter()
+    stack_dumps.install()
     try:
         factory = load_adapter(*adapter)
     except BaseException as error:

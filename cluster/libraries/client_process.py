@@ -25,6 +25,7 @@ from cluster.errors import PlaceError
 from cluster.libraries import process_tree
 from cluster.libraries.file_recorder import FileRecorder
 from cluster.libraries.message_formats import ClientProtocol, ProtocolError
+from cluster.libraries.runtime import stack_dumps
 from cluster.libraries.runtime.call_dispatch import Message
 from cluster.places.base import ClockSetting, Process, ProcessState
 from cluster.places.processes.node_log import NodeLog
@@ -38,6 +39,8 @@ from cluster.ticks import TICK_S, each_tick
 START_BUDGET_S = 60.0
 #: For exit hooks. A thread of the library may keep the process alive for good.
 EXIT_BUDGET_S = 2.0
+#: For the stacks of a call that hangs, and between two looks for them.
+DUMP_BUDGET_S, DUMP_POLL_S = 0.5, 0.01
 READ_BYTES = 64 * 1024
 #: A program that owes an answer but reads its input for this long has not flushed. If it has other threads they may
 #: still be working, so that is only concluded for `ready`, and later.
@@ -73,11 +76,18 @@ class _OpenCall:
 class ClientProcess:
     """One client's process. `name` is the client's name, such as client-3. Its log is written to `folder`."""
 
-    def __init__(self, name: str, folder: Path, protocol: ClientProtocol, spawn: Spawn) -> None:
+    def __init__(
+        self,
+        name: str,
+        folder: Path,
+        protocol: ClientProtocol,
+        spawn: Spawn,
+        on_output: Callable[[bytes], object] | None = None,
+    ) -> None:
         self.name = name
         self._protocol = protocol
         self._spawn = spawn
-        self._log = NodeLog(folder / f"{name}.log")
+        self._log = NodeLog(folder / f"{name}.log", on_write=on_output)
         self._redactor = StreamRedactor()  # for a program's standard output
         self._mark = uuid.uuid4().hex
         self._process: NodeProcess | None = None
@@ -157,6 +167,21 @@ class ClientProcess:
 
     def log_tail(self) -> str:
         return self._log.tail()
+
+    async def hung_stack(self) -> list[tuple[str, int, str]]:
+        """Return the frames of a Python adapter's open call, innermost first; none if it does not report them."""
+        if self._protocol.uses_stdio or self._paused or (pid := self._live_pid()) is None:
+            return []
+        _, offset = self._log.read(-1)
+        process_tree.send([pid], getattr(signal, stack_dumps.SIGNAL_NAME))
+        dump = b""
+        for _ in range(round(DUMP_BUDGET_S / DUMP_POLL_S)):
+            await asyncio.sleep(DUMP_POLL_S)
+            more, offset = self._log.read(offset)
+            dump += more
+            if not more and (stack := stack_dumps.of_call(dump.decode(errors="replace"))):
+                return stack
+        return []
 
     # ---- calls
 

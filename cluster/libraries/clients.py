@@ -29,7 +29,7 @@ from typing import Any
 import psutil
 
 from checker.error_reasons import DECLARES_NONE, EXPECTED, GAVE_UP, HELD, NOT_HELD, RAISED, REASON, Reason
-from checker.operations import CAMPAIGN_RAISED, SETUP_MS, SINGLE_USE, UNCONFIRMED, UNLIMITED
+from checker.operations import CAMPAIGN_RAISED, SETUP_MS, SINGLE_USE, STACK, UNCONFIRMED, UNLIMITED
 from cluster import local_modules, pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
@@ -133,6 +133,8 @@ class LibraryClients:
         self.standby: set[str] = set()
         #: Called with the name of each client whose process ends by itself, and with an account of that.
         self.on_exit: Callable[[str, str], object] = lambda *_: None
+        #: Called with a client's name and with what it has logged.
+        self.on_output: Callable[[str, bytes], object] = lambda *_: None
 
     def use_files(self, recorders: Mapping[str, FileRecorder], *, host_names: bool) -> None:
         """Make the Python clients that start from now on report their file operations, if they have a recorder."""
@@ -214,7 +216,11 @@ class LibraryClients:
         if (previous := self._processes.get(name)) is not None:
             await previous.kill()
         process = self._processes[name] = ClientProcess(
-            name, self._folder / "clients", self._protocol(), self._spawn(name)
+            name,
+            self._folder / "clients",
+            self._protocol(),
+            self._spawn(name),
+            lambda output: self.on_output(name, output),
         )
         process.on_exit = lambda account: self.on_exit(name, account)
         if not self.shifts_clocks:
@@ -559,7 +565,8 @@ class LibraryClient:
         try:
             answer = await self._process.ask(limit_s, call, **more, **usage)
         except ClientGoneError as gone:
-            return Outcome("info", {REASON: gone.reason.value}, str(gone))
+            stack = await self._process.hung_stack() if gone.reason is Reason.NO_ANSWER else []
+            return Outcome("info", {REASON: gone.reason.value, **({STACK: stack} if stack else {})}, str(gone))
         except asyncio.CancelledError:
             # The library is still in that call. The next one would wait behind it, and be blamed for the time.
             self._process.doomed = True

@@ -23,10 +23,10 @@ from fencepost.histories import check as checking
 from fencepost.histories import external_formats
 from fencepost.locktest.results import result
 from fencepost.locktest.results.verdict import decide
-from fencepost.report import bug_entry, explanation_text, timeline_drawing
+from fencepost.report import bug_entry, phrases
 from fencepost.report import explanation as story
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.results import bug_report
 from fencepost.store import last_suite
 from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import indented
@@ -50,7 +50,7 @@ def explain(
 ) -> None:
     """Show a failure step by step.
 
-    Prints a diagram, the sequence of events and their meaning. After a test or a suite, the default is its worst
+    Prints the bug's entry, with its events and log lines. After a test or a suite, the default is its worst
     bug. RUN may also be a history file. Exits with 1 if there is a violation, otherwise with 0.
     """
     bug = None
@@ -80,32 +80,19 @@ def explain(
         raise Finished(Exit.VALID)
     if number > len(violations):
         raise UserError(f"--finding: found {number}; expected at most {len(violations)}, the number of violations")
-    found = violations[number - 1]
-    stored = StoredRun(RunFolder.context_of(run))
-    explanation = story.explain_finding(*found, events, stored.drawing_options, stored.wire)
-    explanation = story.with_logs(explanation, stored.folder)
-    if bug is not None:
-        explanation = replace(explanation, requests=bug.entry.diagram or explanation.requests)
+    _, finding = violations[number - 1]
+    recorded = bug_report.recorded(RunFolder.context_of(run), finding, events)
+    entry = bug_report.entry_of(recorded) if bug is None else bug.entry
     if as_json:
-        print_json(asdict(explanation))
+        print_json(asdict(story.of_entry(entry, recorded)))
         raise Finished(Exit.VIOLATED)
+    if not entry.is_current:
+        today = bug_report.entry_of(recorded)
+        entry = replace(entry, steps=entry.steps or today.steps, logs=today.logs)
+        entry = entry.shown_with(("Check", vocabulary.plain(finding.headline)))
     console = make_console(False)
-    if bug is not None:
-        bug_entry.show(bug.entry.lines(verbose=True), console)
-    else:
-        console.print(indented(vocabulary.plain(explanation.headline)), style="bold red", highlight=False, markup=False)
-    console.print()
-    if explanation.requests is not None:
-        console.print("\n".join([*explanation.requests.lines(), ""]), highlight=False, markup=False, soft_wrap=True)
-    else:
-        for line in timeline_drawing.lines(explanation, min(console.width, 120)):
-            console.print(line, no_wrap=True, crop=True)
-    for step_text in explanation_text.steps(explanation):
-        console.print(step_text, highlight=False, markup=False)
-    for step_text in explanation_text.logs(explanation):
-        console.print(step_text, highlight=False, markup=False, soft_wrap=True)
-    console.print()
-    for paragraph in explanation.meaning:
+    bug_entry.show([*entry.text().splitlines(), ""], console)
+    for paragraph in phrases.meaning(finding):
         console.print(paragraph, style="dim", highlight=False)
     if (issue := RunFolder(run).issue).is_file():
         bug_entry.show(["", indented(f"For an issue tracker: {issue.resolve()}")], console)

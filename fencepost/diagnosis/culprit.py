@@ -14,7 +14,7 @@ from checker.claims import lost_lock, release_answers
 from checker.history import Operation
 from cluster.wire.log import Record
 from fencepost.diagnosis import mistakes, observations
-from fencepost.diagnosis.blame import ROUNDING_NS, Blame, end_of
+from fencepost.diagnosis.blame import ROUNDING_NS, Blame, end_of, start_of
 from fencepost.diagnosis.observations.observation import Culprit
 from fencepost.request_effects import NEW_LEASE
 from nemesis.faults.clients import client_name
@@ -107,7 +107,18 @@ def _of_overlap(blame: Blame, holder: Operation, rival: Operation) -> Culprit | 
         if (write := next(filterfalse(blame.changed_nothing, reversed(sent)), None)) is None:
             return None
         return Culprit(blame.sender(write), write, "the holder's last write before it lost the lock")
-    return None if blame.details.endless else Culprit(holder, why="whose lease ended early")
+    if blame.details.endless or _follows_late_release(blame, holder):
+        return None
+    return Culprit(holder, why="whose lease ended early")
+
+
+def _follows_late_release(blame: Blame, grant: Operation) -> bool:
+    """Return whether the previous holder released after its lease. The server's timer for that may still have run."""
+    earlier = [call for call in blame.history.by_key[grant.key] if call.outcome == "ok" and call.end < grant.end]
+    changes = [call for call in earlier if call.f in ("acquire", "renew", "release")][-2:]
+    if len(changes) < 2 or changes[1].f != "release" or changes[0].lease_ns is None:
+        return False
+    return start_of(changes[0]) + changes[0].lease_ns < start_of(changes[1])
 
 
 def _overrides(blame: Blame, grant: Operation, refusal: Operation) -> bool:

@@ -149,10 +149,11 @@ def _grant_without_write(blame: Blame) -> str | None:
 def _failing_open(blame: Blame) -> str | None:
     if blame.finding.claim in _OF_FALSE_GRANTS and (grant := dead_nodes.false_grant(blame)):
         return f"acquire reported success while its node, {grant.node}, was dead and refused connections"
-    if len({one.node for one in blame.wire}) > 1:  # a majority may have answered
-        return None
+    has_several_nodes = len({one.node for one in blame.wire}) > 1
     for call in filter(None, (blame.call, *blame.grants)):
         requests = blame.requests(call)
+        if has_several_nodes and len({one.node for one in requests}) != 1:  # a majority may have answered
+            continue
         # A release that did nothing cannot admit a second holder, and an acquire that did nothing blocks no client.
         harms = (availability.CLAIM, release_answers.CLAIM) if call.f == "release" else _OF_FALSE_GRANTS
         if call.outcome != "ok" or blame.finding.claim not in harms:

@@ -56,6 +56,8 @@ def find(blame: Blame, traces: Traces) -> Line | None:
     call = found.call
     during = [] if call is None else _during(call, blame, traces)
     client = _client_of(found, blame)
+    if (line := _swallowed_error(found, during, blame)) is not None:
+        return line
     if (sent := _sending(found, blame, traces)) is not None:
         entry, did = sent
     elif call is not None and found.waited and (entry := _waiting(call, during)) is not None:
@@ -155,6 +157,18 @@ def _sending(found: Culprit, blame: Blame, traces: Traces) -> tuple[Entry | None
     return entry, f"called {request.label.replace(' ', ' on ')}" if request.file else f"sent {traces.label(request)}"
 
 
+def _swallowed_error(found: Culprit, during: Sequence[Entry], blame: Blame) -> Line | None:
+    """Return the last line of a call that succeeded although the server itself had answered with an error."""
+    call, request = found.call, found.request
+    if call is None or call.outcome != "ok" or request is None or request is blame.targeted or request.file:
+        return None
+    if request is not blame.last_request(call) or not request_effects.is_error(reply := blame.reply(request)):
+        return None
+    entry, _ = _last_line(call, during, blame.named(call))
+    did = f"went on after {request.label} got the reply {reply}, and {blame.named(call)} succeeded"
+    return None if entry is None or not entry.frames else Line(request.client, entry, did)
+
+
 def _despite_failure(found: Culprit, entry: Entry, during: Sequence[Entry], blame: Blame) -> Line | None:
     """Return the line of an overlapping grant that went on after its last I/O had failed, if there is one."""
     call = found.call
@@ -170,7 +184,7 @@ def _despite_failure(found: Culprit, entry: Entry, during: Sequence[Entry], blam
 
 def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:
     """Return a line with its code and its callers. Files are named relative to `root`."""
-    frames = tuple(_frame(*one, root) for one in line.entry.frames)
+    frames = tuple(frame_at(*one, root) for one in line.entry.frames)
     sent = (one for one in reversed(blame.wire) if (one.kind, one.client) == ("request", line.client))
     first_of_each = {one.label: one for one in sent}
     senders = (traces.sender(one, blame.wire, blame.sender(one)) for one in first_of_each.values())
@@ -311,7 +325,8 @@ def _of_client(entry: Entry) -> int:
     return 0 if files[depth] == files[-1] else depth
 
 
-def _frame(file: str, line: int, function: str, root: Path) -> Frame:
+def frame_at(file: str, line: int, function: str, root: Path) -> Frame:
+    """Return a line with its code. Its file is named relative to `root`, or to its `site-packages`."""
     name = line_trace.INSTALLED.sub("", file).removeprefix(f"{root.absolute()}/")
     code = linecache.getline(file, line).strip() if secret_files.is_quotable(Path(file)) else ""
     return Frame(name, line, function, redact(code)[:CODE_CHARACTERS_MAX])

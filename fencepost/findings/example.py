@@ -9,21 +9,20 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import checker
 from checker.history import NEMESIS, Event
 from fencepost.atomic_files import write_text
 from fencepost.findings import history_excerpt, own_steps
 from fencepost.findings.finding import Finding, Size
 from fencepost.findings.same_bug import gravity, has_other_diagnosis
 from fencepost.findings.violations import Violation
-from fencepost.report import bug_entry, explanation, node_logs, timeline_drawing
+from fencepost.report import bug_entry, descriptions, explanation, node_logs, timeline_drawing
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, read
 from fencepost.scenario.writer import dump_repro
 from fencepost.stored_results import finding_of
-from fencepost.vocabulary import plain
 
 #: The subdirectory of a finding that has its first example, once another has replaced that.
 FIRST = "first"
@@ -47,19 +46,20 @@ class Example:
         self._run = run
         self._events = events
         self._repeatable = repeatable
-        stored = StoredRun(run)
         claim = violation.signature.claim
-        found = finding_of(violation.evidence, claim)
+        self._found = found = replace(finding_of(violation.evidence, claim), claim=claim)
         self._origin = origin
         self._step = own_steps.last_of(found, events)
-        self._told = explanation.explain_finding(claim, found, events, stored.drawing_options, stored.wire)
+        recorded = bug_report.recorded(run, found, events)
+        stored = [entry for entry in bug_entry.read(run.path) if entry.claim == claim]
         ids = [signature.id for signature in (violation.signature, *violation.former[:1])]
-        own = (entry for name in ids for entry in bug_entry.read(run.path) if entry.id == name and entry.claim == claim)
+        own = (entry for name in ids for entry in stored if entry.id == name)
         # Only the run itself could name a line, since its traces are gone.
-        sentence = plain(self._told.headline)
-        traced = (entry for entry in bug_entry.read(run.path) if entry.where and entry.sentence == sentence)
-        entry = next(own, None) or next(traced, None) or bug_report.entry_of(run, found, self._told, events)
+        wrong = descriptions.wrong_in(found, recorded.cluster)
+        traced = (entry for entry in stored if entry.where and entry.wrong == wrong)
+        entry = next(own, None) or next(traced, None) or bug_report.entry_of(recorded)
         self._entry = replace(entry, id=violation.signature.id)
+        self._told = explanation.of_entry(entry, recorded)
         nodes = len({event.node for event in events if event.node is not None})
         faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
         self._size = Size(nodes, faults, len(self._told.cited))
@@ -93,7 +93,7 @@ class Example:
             meaning=tuple(self._told.meaning),
             run=f"{self._run.path.parent.name}/{self._run.path.name}",
             has_cause=self._told.has_cause,
-            logs=tuple(node_logs.as_text(explanation.with_logs(self._told, self._run).logs)),
+            logs=(),
         )
 
     def write(self, target: RunFolder) -> None:
@@ -103,7 +103,7 @@ class Example:
             origin = None if self._origin is None else dump_repro(read(self._origin))
         except ScenarioError:
             origin = None
-        _keep(self._run, results, self._events, self._told, self._entry, target)
+        _keep(self._run, self._found, results, self._events, self._told, self._entry, target)
         (target.path / ORIGIN).unlink(missing_ok=True)
         if origin is not None:
             write_text(target.path / ORIGIN, origin)
@@ -132,6 +132,7 @@ def _worth(entry: BugEntry, folder: RunFolder, *, repeatable: bool) -> tuple[int
 
 def _keep(
     run: RunFolder,
+    violation: checker.Finding,
     results: Mapping[str, Any],
     events: Sequence[Event],
     told: explanation.Explanation,
@@ -152,8 +153,8 @@ def _keep(
             bug_report.write(draft, results, events)
         write_text(draft.path / "picture.svg", timeline_drawing.svg(told, alone=True))
         if events:
-            history_excerpt.write(run, events, told, draft)
-        for old in (target.code, target.path / "nodes"):
+            history_excerpt.write(run, events, violation, told, draft)
+        for old in (target.code, target.path / "nodes", target.path / "clients"):
             shutil.rmtree(old, ignore_errors=True)
         for file in (target.record, target.history, target.wire):  # the new example may have none
             file.unlink(missing_ok=True)

@@ -1,7 +1,7 @@
 """Extracts the part of a history that is stored with a finding.
 
 The cited operations alone are not enough: other operations determine when a lease began or a hold ended. So the excerpt
-is a prefix of the key's history, and it is used only if checking it gives the same explanation.
+is a prefix of the key's history, and it is used only if checking it gives the same violation.
 """
 
 from __future__ import annotations
@@ -24,25 +24,32 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 
 
-def write(run: RunFolder, events: Sequence[Event], told: Explanation, target: RunFolder) -> None:
+def write(
+    run: RunFolder, events: Sequence[Event], violation: checker.Finding, told: Explanation, target: RunFolder
+) -> None:
     """Write an excerpt of the run's history to `target`. Raises OSError.
 
-    Checking the excerpt must give the same explanation, `told`, as the whole history. If no excerpt does, copy the
-    whole history and the nodes' logs.
+    Checking the excerpt must give the same `violation`, which `told` explains. If no excerpt does, copy the whole
+    history and the nodes' logs.
     """
     with contextlib.suppress(HistoryError, ScenarioError, UserError):
         stored = StoredRun.of(run)
         rules = stored.planned_rules
         for part in _candidates(events, told):
             results = stored.judge(checker.History.of(part), rules)
-            for violation in explanation.violations(results, told.claim):
-                again = explanation.explain_finding(*violation, part, rules.options)
-                if (again.claim, again.headline, again.steps) == (told.claim, told.headline, told.steps):
+            for _, again in explanation.worst_first(results, told.claim):
+                if _essence(again) == _essence(violation):
                     target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))
                     return
     shutil.copyfile(run.history, target.history)
     for pattern in (f"*/{node_evidence.APPLIED}", node_evidence.FAILURES, ORIGIN):
         source_files.copy(run.path.glob(f"nodes/{pattern}"), run.path, target.path)
+
+
+def _essence(violation: checker.Finding) -> tuple[object, ...]:
+    """Return what a violation says, without the indexes that an excerpt changes."""
+    calls = [(call.process, call.f, call.invoked_s, call.completed_s) for call in violation.operations]
+    return violation.headline, calls, [fault.id for fault in violation.faults]
 
 
 def _candidates(events: Sequence[Event], told: Explanation) -> Iterator[list[Event]]:

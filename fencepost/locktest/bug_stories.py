@@ -121,5 +121,6 @@ def _shown_by(failure: Failure, story: Reduced, test: Path) -> Failure:
         return failure
     promises = StoredRun(run).drawing_options.promises
     history = checker.read(run.history)
-    diagnosis = clusters.diagnose(finding, history, promises, story.experiment)
+    replies = StoredRun(run).wire if run.section("library") else None
+    diagnosis = clusters.diagnose(finding, history, promises, story.experiment, replies=replies)
     return replace(failure, diagnosis=facts.stored_in(diagnosis, finding, history, promises), seen="", hint="")

@@ -12,11 +12,10 @@ from fencepost import vocabulary
 from fencepost.diagnosis import first_violations
 from fencepost.exits import Exit
 from fencepost.findings import own_steps, same_bug
-from fencepost.report import bug_entry, explanation
+from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.story import step_name
 
@@ -106,10 +105,8 @@ def _new_entry(outcome: Outcome, results: Results, bug: Reproduces) -> BugEntry 
     if not violations or not outcome.folder.history.exists():
         return None
     first = violations[0]
-    stored = StoredRun(outcome.folder)
     events = checker.read(outcome.folder.history).events
-    told = explanation.explain_finding(first.claim, first, events, stored.drawing_options, stored.wire)
-    return bug_report.entry_of(outcome.folder, first, told, events)
+    return bug_report.entry_of(bug_report.recorded(outcome.folder, first, events))
 
 
 def _is_same(bug: Reproduces, violated: list[str], entries: list[BugEntry]) -> bool:

@@ -33,9 +33,12 @@ WIDTH = 100
 #: The columns that a number and a label leave to a line of a log.
 LOG_WIDTH = WIDTH - 11
 #: The labels of the rows that are code or commands, and so are never wrapped.
-VERBATIM = ("", "Before", "Logs", "Rerun", "Docs", "Calls", "Report", "Bisect", "Replay")
+VERBATIM = ("", "Before", "Logs", "Stack", "Rerun", "Docs", "Calls", "Report", "Bisect", "Replay")
 #: The lines of `Where` beside the place and its code, in a summary without `-v`.
 CALLERS_MAX = 3
+#: The lines of `Logs` in such a summary.
+LOGS_MAX = 3
+CLIENT, SERVER = "client", "server"
 _THROUGH, _CALLED_FROM = "through ", "called from "
 _AFTER_TIME = " s  "
 #: The space in "1.5 s", and what stands in for it while a line is wrapped.
@@ -49,10 +52,11 @@ Row = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """Indexes of `history.jsonl` and of `wire.jsonl`. A call is given by its invocation."""
+    """Indexes of `history.jsonl` and of `wire.jsonl`, and a fact's time in ns. A call is given by its invocation."""
 
     events: tuple[int, ...] = ()
     requests: tuple[int, ...] = ()
+    time: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +65,7 @@ class BugEntry:
 
     `where` has the place, followed by its code and its callers. `docs` is the manual's page on the `fix`. `steps` has
     the facts that led to it. A bug that matches no known mistake may have a note on what was `seen`, and a `hint`.
-    `more` has further rows, such as the bug's other symptoms. A bug of a cluster has lines of its nodes' `logs`.
+    `more` has further rows, such as the bug's other symptoms. `logs` has new kinds of log line, the latest first.
     """
 
     claim: str
@@ -92,6 +96,8 @@ class BugEntry:
     #: The calls that are a violation together, and their clients.
     cited: tuple[int, ...] = ()
     clients: tuple[int, ...] = ()
+    #: `CLIENT` or `SERVER`, if the evidence tells them apart.
+    at_fault: str = ""
 
     @property
     def kind(self) -> str:
@@ -106,9 +112,32 @@ class BugEntry:
         """The sentence with the place. Many bugs end in the same sentence, so a list of them needs both."""
         if not self.where:
             return self.sentence
-        place = line[0] if (line := _LINE.match(self.where[0])) else self.where[0]
         kind, colon, rest = self.sentence.partition(": ")
-        return f"{kind} at {place}: {rest}" if colon else f"{self.sentence}, at {place}"
+        return f"{kind} at {self.place}: {rest}" if colon else f"{self.sentence}, at {self.place}"
+
+    @property
+    def place(self) -> str:
+        """The line or the request with which `Where` begins."""
+        first = self.where[0] if self.where else ""
+        return line[0] if (line := _LINE.match(first)) else first
+
+    @property
+    def facts(self) -> list[tuple[int, str]]:
+        """The lines of `Seen`, each with its time in ns."""
+        texts = (step.partition(_AFTER_TIME)[2] for step in self.steps)
+        return [(evidence.time or 0, text) for evidence, text in zip(self.evidence, texts, strict=False)]
+
+    @property
+    def is_current(self) -> bool:
+        """Whether it has the evidence of its run as this release selects it."""
+        return bool(self.evidence) and self.evidence[0].time is not None
+
+    @property
+    def drawing(self) -> list[str]:
+        """The diagram's lines, if it adds to `Seen` the order in which requests reached the server."""
+        if self.diagram is None or (self.steps and not self.diagram.has_requests):
+            return []
+        return list(self.diagram.lines())
 
     @property
     def is_diagnosed(self) -> bool:
@@ -125,7 +154,10 @@ class BugEntry:
     def _for_summary(self) -> BugEntry:
         """Return the entry for a list of bugs, which must fit a screen. A place with its cause needs no steps."""
         is_explained = self.id and self.where and self.cause
-        return replace(self, steps=() if is_explained else self.steps).with_few_callers()
+        if is_explained:
+            return replace(self, steps=(), logs=()).with_few_callers()
+        gravest = sorted(self.logs, key=lambda line: -log_lines.gravity(line.split("  ", 2)[-1]))[:LOGS_MAX]
+        return replace(self, logs=tuple(line for line in self.logs if line in gravest)).with_few_callers()
 
     def shown_with(self, *rows: Row, replay: str = "") -> BugEntry:
         """Return the entry with what only its reader's situation can add."""
@@ -150,28 +182,28 @@ class BugEntry:
     def is_code(self, label: str) -> bool:
         return label in VERBATIM or (label == "Seen" and bool(self.steps))
 
-    def lines(self, prefix: str = "", *, verbose: bool = False) -> Iterator[str]:
+    def lines(self, prefix: str = "", *, verbose: bool = False, width: int = WIDTH) -> Iterator[str]:
         """Yield the entry for a terminal, with control characters escaped. `prefix` is a text such as "1. "."""
-        yield from wrapped(prefix, self.sentence)
+        yield from wrapped(prefix, self.sentence, width)
         for name, text in (self if verbose else self._for_summary()).rows():
             label = " " * len(prefix) + (name and f"{name}:").ljust(8)
             if name == "Docs":  # here, the reader can start Fencepost as this process was started
                 yield indented(label + command(["docs", self.docs]))
             elif text in self.steps:
                 time, gap, fact = text.partition(_AFTER_TIME)
-                lines = wrapped(label + time + gap, _BEFORE_UNIT.sub(_NO_BREAK, fact))
+                lines = wrapped(label + time + gap, _BEFORE_UNIT.sub(_NO_BREAK, fact), width)
                 yield from (line.replace(_NO_BREAK, " ") for line in lines)
             elif text in self.logs and not verbose:
                 yield indented(label + log_lines.shortened(text, LOG_WIDTH))
             elif self.is_code(name):
                 yield indented(label + text)
             else:
-                yield from wrapped(label, text)
+                yield from wrapped(label, text, width)
 
-    def text(self) -> str:
-        """Return the entry and its diagram as plain text, as JUnit needs it."""
-        drawn = [] if self.diagram is None else ["", *self.diagram.lines()]
-        return "\n".join([*self.lines(verbose=True), *drawn])
+    def text(self, width: int = WIDTH) -> str:
+        """Return the whole entry as plain text, for `explain`, pytest and JUnit."""
+        drawn = self.drawing
+        return "\n".join([*self.lines(verbose=True, width=width), *[""] * bool(drawn), *drawn])
 
     def markdown(self) -> str:
         """Return the rows and the diagram as Markdown. The caller makes a heading of the sentence."""
@@ -179,8 +211,7 @@ class BugEntry:
         for name, text in self.rows():
             shown = _code_span(text.strip()) if self.is_code(name) else escaped(text)
             lines.append(f"- **{name}:** {shown}" if name else f"  - {shown}")
-        if self.diagram is not None:  # nothing in its text can end an indented block
-            drawn = "\n".join(self.diagram.lines())
+        if drawn := "\n".join(self.drawing):  # nothing in its text can end an indented block
             lines += ["", "Calls and requests:", "", textwrap.indent(drawn, "    ")]
         return "\n".join(lines) + "\n"
 
@@ -234,9 +265,9 @@ def show(lines: Iterable[str], console: Console) -> None:
         console.print(text, soft_wrap=True)
 
 
-def wrapped(label: str, text: str) -> list[str]:
+def wrapped(label: str, text: str, width: int = WIDTH) -> list[str]:
     """Return the lines of a text that follows a label, indented to the label's width."""
-    lines = textwrap.wrap(escape_controls(text), WIDTH - len(label), break_long_words=False, break_on_hyphens=False)
+    lines = textwrap.wrap(escape_controls(text), width - len(label), break_long_words=False, break_on_hyphens=False)
     return (label + indented("\n".join(lines)).replace("\n    ", "\n" + " " * len(label))).splitlines()
 
 

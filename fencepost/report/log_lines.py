@@ -1,4 +1,4 @@
-"""Reads one line of a server's log: its level and message if it is structured, its kind, and how much it says."""
+"""Reads one line of a server's log: its level and message if it is structured, and its kind."""
 
 from __future__ import annotations
 
@@ -15,28 +15,19 @@ _LEVELS = ("level", "severity", "lvl", "s", "@level", "@l", "levelname", "log.le
 _ORIGINS = ("t", "ts", "time", "timestamp", "@timestamp", "@t", "caller", "logger", "c", "id", "ctx", "svc", "pid")
 _DETAILS = ("attr", "fields", "data")
 #: A longer value is a dump, which would hide the next line's message.
-_VALUE_CHARACTERS_MAX = 80
+_VALUE_CHARACTERS_MAX = 300
 _GAP = "  "
 
 _JSON_FIELD = re.compile(r'"([\w@.-]+)": ?"((?:[^"\\]|\\.)*)')
 _LOGFMT_FIELD = re.compile(r'(?:^| )([\w@.-]+)=(?:"((?:[^"\\]|\\.)*)"|(\S*))')
 _LOGFMT = re.compile(r"\w+=\S.*\b(msg|message)=|(msg|message)=")
-_LEADING_TIME = re.compile(r"^ *\[?\d{4}-\d\d-\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +")
+_LEADING_TIME = re.compile(r"^ *(\[\d+] )?\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +")
 _JAVA_PACKAGE = re.compile(r"(?<!\S)(?:[a-z]\w*\.){2,}(?=[A-Z])")
-_NUMBER = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
-_WARNING = re.compile(r"^[WEF]  |\b(WARN(ING)?|ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
-_ERROR = re.compile(r"^[EF]  |\b(ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
-_OF_REPLICATION = re.compile(
-    r"\belect|\bleader\b(?!=)|\bprimary\b|recover|unclean|step(ped|ping|s)? ?down"
-    r"|(pro|de)mot|quorum",
-    re.IGNORECASE,
-)
-#: Every fault brings elections, and an entry lists them anyway. What a node discarded is only in its log.
-_OF_LOST_STATE = re.compile(
-    r"roll(ed|ing)? ?back|truncat|diverg|corrupt|\b(deregister|evict|revok|invalidat|expir(ed|ing)\b)"
-    r"|(install|receiv|gett)(ed|ing) (\w+ )?snapshot",
-    re.IGNORECASE,
-)
+_PARAMETER = re.compile(r"[\w.+/-]*\d[\w.+/-]*")
+_LEVEL = r"^[{0}](  |\d{{4}} )|\b[{0}] \| |\b({1})\b|(?i:\[({1})]|\blevel=({1})\b)"
+_WARNING = re.compile(_LEVEL.format("W", "WARN|WARNING|WRN"))
+_ERROR = re.compile(_LEVEL.format("EFC", "ERROR|ERR|FATAL|FTL|PANIC|CRIT|CRITICAL") + r"|^panic: ")
+_ERROR_FIELD = re.compile(r"\berr(or)?=.*")
 
 
 def readable(line: str) -> str:
@@ -50,22 +41,17 @@ def readable(line: str) -> str:
 
 
 def kind(text: str) -> str:
-    """Return what the lines have in common that one statement of a server writes. `text` is `readable`."""
+    """Return what the lines have in common that one statement writes about one error. `text` is `readable`."""
     level, gap, rest = text.partition(_GAP)
-    structured = gap and level.isalpha() and level.isupper()
-    return _NUMBER.sub("0", level + gap + rest.partition(_GAP)[0] if structured else text)
-
-
-def weight(text: str) -> int:
-    """Return 4 for a line about discarded state, or 2 for one about elections or recovery; 1 more for a warning."""
-    statement = kind(text)
-    topic = 4 if _OF_LOST_STATE.search(statement) else 2 * bool(_OF_REPLICATION.search(statement))
-    return topic + bool(_WARNING.search(text))
+    if gap and level.isalpha() and level.isupper():
+        error = _ERROR_FIELD.search(rest)
+        text = f"{level} {rest.partition(_GAP)[0]} {error[0] if error else ''}"
+    return _PARAMETER.sub("0", text)
 
 
 def gravity(text: str) -> int:
     """Return 2 for an error, 1 for a warning, and otherwise 0."""
-    return bool(_WARNING.search(text)) + bool(_ERROR.search(text))
+    return 2 if _ERROR.search(text) else int(bool(_WARNING.search(text)))
 
 
 def untimed(text: str) -> str:
@@ -102,5 +88,7 @@ def _details(fields: Mapping[str, Any]) -> Iterator[str]:
     own = {name: value for name, value in fields.items() if name.lower() not in _ORIGINS}
     for group in (own, *nested):
         for name, value in group.items():
-            if isinstance(value, str | int | float) and len(str(value)) <= _VALUE_CHARACTERS_MAX:
+            if isinstance(value, dict) and name in ("err", "error"):
+                yield f"{name}={msgspec.json.encode(value).decode()}"
+            elif isinstance(value, str | int | float) and len(str(value)) <= _VALUE_CHARACTERS_MAX:
                 yield f"{name}={' '.join(str(value).split())}"

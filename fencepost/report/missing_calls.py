@@ -19,6 +19,7 @@ import checker
 from checker import minimal_counterexample
 from checker.claims import leases, linearizable, sole_holder
 from checker.claims.catalog import EXCLUSION
+from checker.explain import renewals
 from checker.history import NEMESIS, HistoryError
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import Operation
@@ -31,7 +32,39 @@ GRANTS_MAX = 40
 _CLAIMS = frozenset((*EXCLUSION, linearizable.CLAIM, leases.CLAIM)) - {sole_holder.CLAIM}
 
 
-def of(claim: str, finding: Finding, cited: Collection[int], view: HistoryView) -> set[int]:
+def needed(finding: Finding, view: HistoryView) -> set[int]:
+    """Return the indexes of the calls that are the violation: those of the finding, and those that these rest on."""
+    details = finding.details
+    cited = {call.index for call in finding.operations} | _origins(finding, view)
+    cited |= _renewals(cited, finding, view) | set(details.renewals)
+    if details.late_renewal is not None:
+        cited.add(details.late_renewal)
+    return cited | _missing(finding.claim, finding, cited, view)
+
+
+def _origins(finding: Finding, view: HistoryView) -> set[int]:
+    """Return the acquires that got the tokens which the finding's calls use."""
+    used = {(call.key, call.token) for call in finding.operations if call.token is not None}
+    used -= {(call.key, call.token) for call in finding.operations if call.f == "acquire"}
+    last = max((call.index for call in finding.operations), default=-1)
+    return {one.index for one in view.grants if one.fenced and one.index < last and (one.key, one.token) in used}
+
+
+def _renewals(cited: Collection[int], finding: Finding, view: HistoryView) -> set[int]:
+    """Return the renewals that kept each cited grant until the last one was seen, or that confirmed it after that."""
+    answers = [call for call in finding.operations if call.f in ("acquire", "inspect") and call.end is not None]
+    seen = max((call.end or 0 for call in answers), default=-1)
+    last = max(answers, key=lambda call: call.end or 0, default=None)
+    found = set()
+    for grant in (grant for grant in view.grants if grant.index in cited and grant.lease is not None):
+        before, after = renewals.around(grant.renewals, seen)
+        # The last holder's later renewals add nothing: its grant is the violation.
+        is_last = last is None or grant.index == last.index
+        found |= {call.index for call in (before, None if is_last else after) if call is not None}
+    return found
+
+
+def _missing(claim: str, finding: Finding, cited: Collection[int], view: HistoryView) -> set[int]:
     """Return the indexes of the calls that must be added to the `cited` ones for them to violate the claim."""
     if claim not in _CLAIMS or not finding.operations or finding.details.kind == "late":
         return set()

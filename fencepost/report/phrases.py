@@ -1,61 +1,26 @@
-"""Builds the sentences of an explanation: calls and their results, faults, and the headline."""
+"""Words a violation for which no rule has a sentence: what went wrong, during which faults, and what that means."""
 
 from __future__ import annotations
 
-from checker.error_reasons import Reason
-from checker.faults.traits import traits
-from checker.operations import LOST
-from checker.timeline import Timeline
-from checker.verdict import Finding
-from fencepost.report.call_pairing import Call, Ending
+import math
+from collections.abc import Sequence
 
+from checker.claims import asserted
+from checker.claims.outages import OUTAGE
+from checker.severity import is_safety
+from checker.timeline import NANOSECONDS
+from checker.verdict import Fault, Finding, name_fault
+from fencepost import vocabulary
+from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.clusters.incident import is_grant
+from fencepost.diagnosis.facts import call_words
+from fencepost.diagnosis.first_violations import has_time
+from fencepost.report.history_view import HistoryView
 
-def describe_fault(kind: str, targets: str, shape: str = "") -> str:
-    """Describe a fault in a short sentence, such as "n1 is cut off (isolated-leader)."."""
-    several = "," in targets
-    verb = "are" if several else "is"
-    named = targets.replace(", ", " and ") if targets.count(",") == 1 else targets
-    if shape == "exit":
-        return f"{named} {'exit' if several else 'exits'} normally."
-    pattern = traits(kind).phrase
-    if pattern is None or not targets:
-        return f"{kind.replace('-', ' ').capitalize()}{f' of {named}' if targets else ''}."
-    sentence = pattern.replace("{} ", f"{{}} {verb} ") if pattern.startswith("{} ") else pattern
-    return sentence.format(named) + (f" ({shape})" if shape else "") + "."
-
-
-def asked_and_answered(call: Call) -> str:
-    """Describe a call and its result, to follow the client's name: "asks for k1 and is refused: held"."""
-    key, f = call.invoke.key or "the resource", call.invoke.f
-    error = call.completion.error if call.completion is not None else None
-    token = call.asked("token")
-    of_token = "" if token is None else f" (token {token})"
-    asked = {
-        "acquire": f"asks for {key}",
-        "release": f"releases {key}{of_token}",
-        "inspect": f"asks who holds {key}",
-        LOST: f"asks whether it still holds {key}",
-        "renew": f"renews {key}{of_token}",
-        "write": f"writes under {key}{of_token}",
-        "read": f"reads the value under {key}",
-    }.get(f, f"calls {f} on {key}{of_token}")
-    if f == LOST and call.ending is Ending.OK:
-        return f"is told that it has lost {key}"
-    if f == LOST and call.reason is Reason.HELD:
-        return f"is told that it still holds {key}"
-    if call.ending is Ending.OPEN:
-        return f"{asked} and never gets a reply"
-    if call.completion is not None and call.reason is Reason.GAVE_UP:
-        return f"{asked} and gives up after {format_seconds(call.completion.time - call.invoke.time)}"
-    if call.ending is Ending.INFO:
-        return f"{asked}; the outcome is unknown" + (f" ({error})" if error else "")
-    if call.ending is Ending.FAIL:
-        return f"{asked} and is refused" + (f": {error}" if error else "")
-    if f == "inspect":
-        seen = call.answered("token")
-        return f"{asked}: it is free" if seen is None else f"{asked}: token {seen}"
-    answer = call.answered("token") if f == "acquire" else call.answered("value")
-    return asked if answer is None else f"{asked} and gets {answer}"
+NO_FAULT, NO_TIME = "no fault was active", "at a moment that the history does not show"
+#: The claims that are violated when two clients hold one lock.
+_AT_ONCE = frozenset({"alone", "mutual-exclusion", "read-write", "fencing", "linearizable"})
 
 
 def format_seconds(ns: int) -> str:
@@ -65,57 +30,119 @@ def format_seconds(ns: int) -> str:
     return f"{ns / 1e3:.0f} µs" if ns < 1_000_000 else f"{ns / 1e9:.3f} s"
 
 
-def lease_left(finding: Finding) -> str:
-    """Return ", with 2.9 s of its lease left" for an overlap's first holder, or "" if it had no lease that expires."""
-    left_s = finding.data.get("lease_left_s")
-    if not left_s:
-        return ""
-    return f", with {f'{left_s:.1f} s' if left_s >= 1 else format_seconds(round(left_s * 1e9))} of its lease left"
+def sentence(finding: Finding, view: HistoryView, cluster: Cluster, shown_as: str | None = None) -> str:
+    """Return what went wrong, without the names of claims or of a story's steps."""
+    text = _of_holders(finding, cluster) or _of_claim(finding, view, cluster)
+    if text is None:
+        what = _of_step(finding, cluster) or finding.headline.removeprefix(f"key {finding.key!r}: ")
+        text = f"{vocabulary.bug(shown_as or finding.claim)}: {what}"
+    return vocabulary.capitalized(vocabulary.plain(text))
 
 
-def _overlap(finding: Finding, timeline: Timeline) -> str | None:
-    """Say who acquired the lock while who held it; None if the finding's data does not name both."""
-    data = finding.data
-    clients = {one.index: timeline.client(one.process) for one in finding.operations}
-    holder, rival = clients.get(data.get("holder", -1)), clients.get(data.get("rival", -1))
+def overlap(finding: Finding, view: HistoryView) -> tuple[int, int] | None:
+    """Return the interval (ns) in which two of a finding's grants were both held, if they were."""
+    details = finding.details
+    indexes = details.operations[-2:] or [call.index for call in finding.operations]
+    grants = [grant for grant in view.grants if grant.index in indexes][:2]
+    if finding.claim not in _AT_ONCE or len(grants) < 2 or grants[0].key != grants[1].key:
+        return None
+    first, second = grants
+    # What matters of programs that recorded themselves is how long they kept working.
+    held_until = first.believed if finding.claim == "alone" else first.in_force_until
+    late = (call.last_time for call in first.renewals if call.index == details.late_renewal)
+    start, end = next(late, second.start), min(held_until, max(second.in_force_until, second.believed))
+    return (start, end) if start < end else None
+
+
+def _of_holders(finding: Finding, cluster: Cluster) -> str | None:
+    """Return who acquired the lock while who held it; None if the finding does not name both."""
+    details, key = finding.details, finding.key
+    if finding.claim == "permits" and (beside := len(details.beside)):
+        return f"{beside + 2} clients held lock {key} at once, but its limit is {beside + 1}"
+    clients: dict[int | None, int] = {one.index: cluster.timeline.client(one.process) for one in finding.operations}
+    holder, rival = clients.get(details.holder), clients.get(details.rival)
     if holder is None or rival is None:
         return None
-    if "late_renewal" in data:
-        return f"Client {holder} renewed {finding.key} after losing it to client {rival}"
-    if holder == rival:
-        return f"Client {rival} acquired {finding.key} again while it still held it{lease_left(finding)}"
-    return f"Client {rival} acquired {finding.key} while client {holder} held it{lease_left(finding)}"
+    if details.late_renewal is not None:
+        return f"Client {holder} renewed {key} after losing it to client {rival}"
+    held = "again while it still held it" if holder == rival else f"while client {holder} held it"
+    left = lease_left(finding)
+    return f"Client {rival} acquired {key} {held}" + f", with {left}" * bool(left)
 
 
-def headline(claim: str, finding: Finding, timeline: Timeline, both_ns: int | None) -> str:
-    """Describe the violation in one sentence that does not rely on the names of claims.
+def lease_left(finding: Finding) -> str:
+    """Return "2.9 s of its lease left" for an overlap's first holder, or "" if it had no lease that expires."""
+    if not (left_s := finding.details.lease_left_s):
+        return ""
+    return f"{f'{left_s:.1f} s' if left_s >= 1 else format_seconds(round(left_s * NANOSECONDS))} of its lease left"
 
-    `both_ns` is how long two of the cited grants overlapped, if they did.
-    """
-    key, data = finding.key, finding.data
-    lock = f"lock {key}" if key is not None else "a lock"
-    kind, tokens = data.get("kind"), data.get("tokens") or []
-    clients = [timeline.client(operation.process) for operation in finding.operations]
-    if claim == "permits" and (beside := data.get("beside")):
-        return f"{len(beside) + 2} clients held {lock} at once, but its limit is {len(beside) + 1}"
-    if (overlap := _overlap(finding, timeline)) is not None:
-        return overlap
-    if claim == "fencing" and kind == "duplicate" and tokens:
+
+def _of_claim(finding: Finding, view: HistoryView, cluster: Cluster) -> str | None:
+    claim, details, tokens = finding.claim, finding.details, finding.details.tokens
+    lock = f"lock {finding.key}" if finding.key is not None else "a lock"
+    clients = [cluster.timeline.client(operation.process) for operation in finding.operations]
+    if claim == "fencing" and details.kind == "duplicate" and tokens:
         return f"Token {tokens[0]} was issued twice"
     if claim == "fencing" and len(tokens) == 2 and clients:
         acquired = f"Client {clients[-1]} acquired {finding.operations[-1].key}"
         return f"{acquired} with the stale token {tokens[1]}, after token {tokens[0]} had been issued"
-    if both_ns is not None and not data.get("stale_token"):
+    if not details.stale_token and (both := overlap(finding, view)) is not None:
         who = f"Two clients held {lock}" if len(set(clients)) > 1 else f"One client held {lock} twice"
-        return f"{who} at once, for {format_seconds(both_ns)}"
+        return f"{who} at once, for {format_seconds(both[1] - both[0])}"
     if claim == "resource" and len(tokens) == 2:
         return f"The resource accepted a write with the stale token {tokens[1]} after one with {tokens[0]}"
-    if claim == "leases":
-        held_on = f"{lock[0].upper()}{lock[1:]} stayed held long after its lease"
-        return held_on if kind == "late" else f"A client lost {lock} while its lease was running"
-    if claim == "ghosts":
-        return f"No client holds {lock}, but none can acquire it"
-    if claim == "linearizable":
-        return f"What clients saw of {lock} fits no order of events"
-    first = finding.message.partition("\n")[0]
-    return first[:1].upper() + first[1:]
+    if claim == "leases" and details.kind == "late":
+        return f"{lock} stayed held long after its lease"
+    return {
+        "leases": f"A client lost {lock} while its lease was running",
+        "ghosts": f"No client holds {lock}, but none can acquire it",
+        "linearizable": f"What clients saw of {lock} fits no order of events",
+    }.get(claim)
+
+
+def _of_step(finding: Finding, cluster: Cluster) -> str | None:
+    """Return the answer that a story did not expect, and the other client that had last been granted its lock."""
+    if finding.claim != asserted.CLAIM or not finding.operations:
+        return None
+    last = max(finding.operations, key=lambda call: call.completed_s or call.invoked_s)
+    calls = cluster.history.by_key.get(last.key or "", ())
+    if (call := next((call for call in calls if call.index == last.index), None)) is None:
+        return None
+    who = wording.client(call, cluster)
+    text = f'{who}\'s {wording.noun(call.f)} ended with "{call_words.outcome(call)}"'
+    holders = [wording.client(one, cluster) for one in calls if is_grant(one) and one.end < call.index]
+    return text + "".join(f", after the lock had been granted to {other}" for other in holders[-1:] if other != who)
+
+
+def when(finding: Finding, cluster: Cluster) -> str:
+    """Return the last faults during a violation, or else the last one before it."""
+    earlier = [fault for fault in cluster.timeline.faults if fault.took_effect and fault.start_s <= cluster.shown_s]
+    if cluster.timeline.faults and not finding.faults and not has_time(finding):
+        return NO_TIME
+    cited = {fault.id for fault in finding.faults}
+    during = [fault for fault in earlier if fault.id in cited or cluster.shown_s <= (fault.end_s or math.inf)]
+    if during:
+        names = list(dict.fromkeys(_named(fault, cluster) for fault in during))
+        more = [f"and {len(names) - wording.FAULTS_MAX} earlier"] if names[wording.FAULTS_MAX :] else []
+        return "; ".join([*names[-wording.FAULTS_MAX :], *more])
+    if is_safety(finding.claim) or not earlier:  # an outage counts only from a fault's end
+        return NO_FAULT
+    return f"after the {_named(max(earlier, key=lambda fault: fault.end or 0), cluster)}"
+
+
+def _named(fault: Fault, cluster: Cluster) -> str:
+    return name_fault(fault.kind, fault.targets, fault.cuts) + wording.size(fault, cluster)
+
+
+def meaning(finding: Finding) -> Sequence[str]:
+    """Return what a violation means for the programs that trust the lock."""
+    details = finding.details
+    if details.late_renewal is not None:
+        return vocabulary.MEANING_OF_LATE_RENEWAL
+    if details.kind == OUTAGE:
+        return vocabulary.MEANING_OF_OUTAGE
+    if details.stale_token:  # the holders never met
+        return vocabulary.MEANINGS["fencing"]
+    if details.endless and finding.claim == "mutual-exclusion":
+        return vocabulary.MEANING_WITHOUT_LEASE
+    return vocabulary.MEANINGS.get(finding.claim, ())

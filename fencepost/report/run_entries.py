@@ -1,28 +1,24 @@
-"""Makes the entry of a violation in a single run. Only the clients of a script are traced, and so give a line."""
+"""Diagnoses a violation in a single run. Only the clients of a script are traced, and so give a line."""
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from checker import Finding, History, Promises
 from checker.history import Event
-from checker.severity import is_safety
+from checker.operations import is_answered
 from checker.timeline import Timeline
-from checker.verdict import name_fault
 from cluster.wire.log import Record
 from fencepost import vocabulary
-from fencepost.diagnosis import mistakes, observations, source_lines
+from fencepost.diagnosis import clusters, mistakes, observations, source_lines
 from fencepost.diagnosis.blame import Blame, start_of
 from fencepost.diagnosis.client_traces import Traces
-from fencepost.diagnosis.clusters.cluster import Cluster
-from fencepost.diagnosis.clusters.wording import FAULTS_MAX
-from fencepost.diagnosis.first_violations import has_time
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
-from fencepost.report.explanation import Explanation
+from fencepost.report.descriptions import Conclusions, Recorded, describe
+from fencepost.report.phrases import when as when
 
 
 class LibraryRun:
@@ -59,41 +55,51 @@ class LibraryRun:
         return Blame(finding, self._history, self._wire, self._clients, on_files=on_files, promises=self._promises)
 
 
-def when(finding: Finding, cluster: Cluster) -> str:
-    """Return the last faults during a violation, or else the last one before it."""
-    earlier = [fault for fault in cluster.timeline.faults if fault.took_effect and fault.start_s <= cluster.shown_s]
-    if cluster.timeline.faults and not finding.faults and not has_time(finding):
-        return "at a moment that the history does not show"
-    cited = {fault.id for fault in finding.faults}
-    during = [fault for fault in earlier if fault.id in cited or cluster.shown_s <= (fault.end_s or math.inf)]
-    if during:
-        names = list(dict.fromkeys(name_fault(fault.kind, fault.targets, fault.cuts) for fault in during))
-        more = [f"and {len(names) - FAULTS_MAX} earlier"] if names[FAULTS_MAX:] else []
-        return "; ".join([*names[-FAULTS_MAX:], *more])
-    if is_safety(finding.claim) or not earlier:  # an outage counts only from a fault's end
-        return "no fault was active"
-    last = max(earlier, key=lambda fault: fault.end or 0)
-    return f"after the {name_fault(last.kind, last.targets, last.cuts)}"
+def entry_of(
+    run: Recorded, root: Path | None = None, experiment: clusters.Experiment | None = None, suspects: Sequence[int] = ()
+) -> BugEntry:
+    """Return the entry of a violation in a run that is no case of a test, or in a bare history.
 
-
-def entry_of(finding: Finding, told: Explanation, blame: Blame | None, cluster: Cluster) -> BugEntry:
-    entry = BugEntry(told.claim, vocabulary.plain(told.headline), when=when(finding, cluster), diagram=told.requests)
-    if blame is None or (mistake := mistakes.recognize(blame)) is None:
-        return replace(entry, hint=finding.data.get("advice", ""))
-    if blame.request is not None and blame.call is not None and mistake.name not in mistakes.OF_DESIGN:
-        entry = replace(entry, where=(vocabulary.plain(f"{blame.request.label} in {blame.call.f}"),))
-    return mistake.explaining(entry)
-
-
-def of_script(entry: BugEntry, blame: Blame, traces: Traces, root: Path) -> BugEntry:
-    """Return the entry with the line at fault and with what its run shows. Files are named relative to `root`.
-
-    This takes every fault for relevant, as it is in a script and not in a random run.
+    `root` is the adapter's directory if the run is a script of a library. Its clients may have been traced. `suspects`
+    are the history indexes of further calls to show.
     """
+    found = replace(_of_client(run, root), suspects=tuple(suspects))
+    has_only_a_line = bool(found.where) and found.mistake is None
+    # A bare history does not say whether its calls went to the nodes that it names.
+    if run.folder is not None and not (has_only_a_line or mistakes.blames_client(found.mistake)):
+        cluster = run.cluster
+        replies = run.wire if run.folder.section("library") else None
+        diagnosis = clusters.diagnose(run.finding, cluster.history, cluster.promises, experiment, replies=replies)
+        found = replace(found, diagnosis=diagnosis)
+    return describe(run.finding.claim, found, run)
+
+
+def _of_client(run: Recorded, root: Path | None) -> Conclusions:
+    """Return what the requests and the traces show. In a script, unlike in a random run, every fault is relevant."""
+    finding, folder = run.finding, run.folder
+    found = Conclusions(hint=finding.details.advice)
+    if root is None and not run.wire:
+        return found
+    library = LibraryRun(run.view.events, run.wire, run.view.options.promises)
+    on_files = folder is not None and folder.section("system").get("name") == "files"
+    blame = library.blame(finding) if root is None else library.blame_of_script(finding, on_files=on_files)
+    if blame is None:
+        return found
+    if (mistake := mistakes.recognize(blame)) is not None:
+        found = Conclusions(mistake=mistake, blame=blame)
+        if blame.request is not None and blame.call is not None and mistake.name not in mistakes.OF_DESIGN:
+            found = replace(found, where=(vocabulary.plain(f"{blame.request.label} in {blame.call.f}"),))
+    if root is None or folder is None:
+        return found
+    traces = Traces(folder)
     line = source_lines.find(blame, traces)
+    subject = folder.subject()
+    if line is not None and subject is not None and subject.kind in ("image", "server"):
+        # A line that only sent a request says nothing against its client, if the server may be at fault.
+        line = line if mistake is not None or line.telling or not is_answered(blame.cited[-1]) else None
     if line is not None:
-        entry = replace(entry, where=bug_entry.where(source_lines.describe(line, blame, traces, root)))
-    if entry.cause:
-        return entry
+        found = replace(found, where=bug_entry.where(source_lines.describe(line, blame, traces, root)))
+    if mistake is not None:
+        return found
     observed = (line and line.observed) or observations.observe(blame)
-    return replace(entry, seen=vocabulary.plain(observed.seen), hint=observed.hint, shown_as=observed.shown_as)
+    return replace(found, blame=blame, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as)

@@ -65,7 +65,7 @@ def lines_in(file: Path, parts: Sequence[range]) -> Iterator[tuple[int, bytes]]:
 
 def limit(folder: RunFolder, history: History | None, results: Results | None) -> None:
     """Cut each of a finished run's logs that is over the limit, and keep the lines around its first findings."""
-    for file in folder.path.glob("nodes/*/timed.log"):
+    for file in (*folder.path.glob("nodes/*/timed.log"), *folder.timed_client_logs().values()):
         with contextlib.suppress(OSError):  # a long log must not cost the verdict
             if file.stat().st_size > log_limits.FILE_BYTES_MAX:
                 moments = [] if history is None or results is None else list(_moments(history, results))

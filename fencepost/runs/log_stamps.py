@@ -1,4 +1,4 @@
-"""Copies the nodes' output to `nodes/<node>/timed.log`, with each line's time on the history's clock.
+"""Copies the output of nodes and clients to timed logs, with each line's time on the history's clock.
 
 A node's own timestamps are of no use here: they have any format or none, and the nemesis shifts its clock. A line is
 stamped when the harness first sees it, which is up to `INTERVAL_S` after the node has flushed it.
@@ -14,6 +14,7 @@ from pathlib import Path
 
 from cluster.concurrency import DeadlineError, all_of, within
 from cluster.errors import PlaceError
+from cluster.libraries.clients import LibraryClients
 from cluster.places.base import Place, ReadsLogs, SupportsNodeInspection
 from cluster.places.processes.node_log import append_to
 from cluster.redaction import StreamRedactor
@@ -140,6 +141,27 @@ async def following(
             finally:
                 with contextlib.suppress(DeadlineError):
                     await within(all_of(one.read() for one in logs.nodes.values()), LAST_READ_BUDGET_S)
+
+
+@contextlib.contextmanager
+def following_clients(clients: LibraryClients | None, folder: RunFolder, clock: Callable[[], int]) -> Iterator[None]:
+    """Stamp what the clients log inside the block. What they logged while they started gets the time 0."""
+    if clients is None:
+        yield
+        return
+
+    def store(name: str, output: bytes, time_ns: int) -> None:
+        _append(folder.timed_client_log(name), b"".join(stamped(line, time_ns) for line in output.splitlines()))
+
+    for file in sorted(folder.path.glob("clients/*.log")):
+        with contextlib.suppress(OSError):
+            if output := file.read_bytes():
+                store(file.stem, output, 0)
+    clients.on_output = lambda name, output: store(name, output, clock())
+    try:
+        yield
+    finally:
+        clients.on_output = lambda *_: None
 
 
 def _restamped(output: bytes, origin_ns: int) -> bytes:

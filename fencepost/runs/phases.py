@@ -130,7 +130,8 @@ class Run:
             stamping = log_stamps.following(self.service.logs, self._folder, clock, own=own)
             try:
                 async with stamping if self._keeps else nullcontext(), self.service.log_watch.recording(record):
-                    await recording.run()
+                    with log_stamps.following_clients(processes if self._keeps else None, self._folder, clock):
+                        await recording.run()
             finally:
                 self.resolved = recording.faults()
                 self.masked_a_key = isinstance(writer, MaskingWriter) and writer.masked_a_key

@@ -32,7 +32,7 @@ from fencepost.atomic_files import DISK_FULL_ERRORS, unwritable, write_json, wri
 from fencepost.console.progress import Progress, shown
 from fencepost.diagnosis import client_traces
 from fencepost.exits import UserError
-from fencepost.report import timed_log
+from fencepost.report import bug_entry, timed_log
 from fencepost.run_folder import RunFolder
 from fencepost.runs import (
     event_loop,
@@ -177,7 +177,7 @@ def _with_source_lines(outcome: Outcome, console: Console, how: _How) -> Outcome
     scratch = outcome.folder.path / "traced"
     try:
         with terminable(), _best_effort("the traced run gave no source line"):
-            scenario = source_line_rerun.with_requests(outcome.scenario)
+            scenario = source_line_rerun.with_requests(outcome.scenario, bug_entry.read(outcome.folder.path))
             rerun = _run_anywhere(scenario, scratch, Console(quiet=True), replace(how, traces=True))
             source_line_rerun.add_lines(outcome, rerun.folder)
             return replace(outcome, late_signal=rerun.signal)

@@ -7,6 +7,7 @@ import contextlib
 import os
 import re
 import threading
+from collections.abc import Callable
 from pathlib import Path
 from typing import BinaryIO
 
@@ -59,9 +60,10 @@ class NodeLog:
     Offsets count the bytes that were ever stored, so they stay valid when the file is cut.
     """
 
-    def __init__(self, path: Path, *, masked: bool = True) -> None:
+    def __init__(self, path: Path, *, masked: bool = True, on_write: Callable[[bytes], object] | None = None) -> None:
         self.path = path
         self._masked = masked
+        self._on_write = on_write
         self._start = 0
         self._pipes: dict[int, redaction.StreamRedactor | _Lines] = {}
         self._throttle = log_limits.Throttle()
@@ -119,6 +121,8 @@ class NodeLog:
             with self._lock, contextlib.suppress(OSError):  # a full disk loses only log lines
                 if append_to(self.path, output) > log_limits.FILE_BYTES_MAX:
                     self._removed += log_limits.cut(self.path)
+            if self._on_write is not None:
+                self._on_write(output)
 
     def tail(self) -> str:
         """Return the current process's last lines, formatted for an error message."""

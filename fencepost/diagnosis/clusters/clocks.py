@@ -12,6 +12,7 @@ from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident
 
 DOCS = "mistakes#a-lease-on-the-wall-clock"
+ONLY_FAULT = "the lease followed a node's wall clock, whose shift was the nodes' only fault"
 FIX = "measure leases on a monotonic clock, or declare the promise clock: wall"
 
 
@@ -33,12 +34,7 @@ def lease_ended_early(incident: Incident) -> Diagnosis | None:
             found, cause="the lease followed a node's wall clock: it held without the shift", fix=FIX, docs=DOCS
         )
     if faults == shifts and _follows_clock(incident, grant, wrong):
-        return replace(
-            found,
-            cause="the lease followed a node's wall clock, whose shift was the nodes' only fault",
-            fix=FIX,
-            docs=DOCS,
-        )
+        return replace(found, cause=ONLY_FAULT, fix=FIX, docs=DOCS)
     return found
 
 

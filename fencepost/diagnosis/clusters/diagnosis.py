@@ -28,7 +28,13 @@ class Diagnosis(msgspec.Struct, frozen=True):
     calls: tuple[int, ...] = ()
     #: The node that differs from the others, whose log matters most.
     node: str | None = None
+    #: The sentence's first words, if the `name` would mislead. Bug IDs and stored scenarios depend on that.
+    heading: str = ""
+    #: The call that succeeded although its node could reach no majority, and that node.
+    alone: tuple[int, str] | None = None
+    #: Whether a mistake in the client's code fits the evidence too.
+    may_be_client: bool = False
 
     @property
     def sentence(self) -> str:
-        return f"{self.name.partition(':')[0].capitalize()}: {self.summary}"
+        return f"{(self.heading or self.name.partition(':')[0]).capitalize()}: {self.summary}"

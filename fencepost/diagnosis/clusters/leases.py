@@ -1,56 +1,98 @@
-"""A lock stayed held long past its lease, during which the leader had failed."""
+"""A lock stayed held long past its lease, after a fault of the nodes."""
 
 from __future__ import annotations
 
-from itertools import pairwise
+from collections.abc import Sequence
+from itertools import pairwise, takewhile
 
-from checker.claims import availability
-from checker.history import Operation
+from msgspec.structs import replace
+
+from checker.claims import asserted, availability
+from checker.history import OPEN, Operation
 from checker.operations import refused
 from checker.timeline import NANOSECONDS
-from fencepost.diagnosis.clusters import wording
-from fencepost.diagnosis.clusters.cluster import Cluster
+from checker.verdict import Fault
+from fencepost.diagnosis.clusters import clocks, wording
+from fencepost.diagnosis.clusters.cluster import Cluster, shifts_clock
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant, is_refusal
 
 
-def inherited_lease_did_not_end(incident: Incident) -> Diagnosis | None:
+def lease_did_not_end(incident: Incident) -> Diagnosis | None:
     cluster = incident.cluster
-    if (found := _unexpired_grant(incident)) is None:
+    if (unexpired := _unexpired_grant(incident)) is None:
         return None
-    grant, refusal = found
-    leader = cluster.leader_at(grant.end)
-    expiry_s = (grant.last_time + (grant.lease_ns or 0)) / NANOSECONDS
-    in_lease = (fault for fault in cluster.between(grant.end, refusal.index) if fault.start_s < expiry_s)
-    faults = [fault for fault in in_lease if leader is not None and cluster.takes_out(fault, leader)]
-    if not faults or not (elected := cluster.elections(grant.end, refusal.index)):
-        return None
-    lasted = wording.duration((refusal.last_time - grant.last_time) / NANOSECONDS)
-    # Otherwise leases may never end, whoever leads.
-    shown = _another_lease_ended(cluster)
-    return Diagnosis(
+    grant, refusal = unexpired
+    lease_s, lasted_s = (grant.lease_ns or 0) / NANOSECONDS, (refusal.last_time - grant.last_time) / NANOSECONDS
+    expiry_s = grant.last_time / NANOSECONDS + lease_s
+    in_lease = [fault for fault in cluster.between(grant.end, refusal.index) if fault.start_s < expiry_s]
+    # Otherwise leases may never end, whoever leads, or the client may have asked for none.
+    others_end = _another_lease_ended(cluster)
+    who = wording.client(grant, cluster)
+    found = Diagnosis(
         "lease did not end",
-        f"{wording.client(grant, cluster)}'s lock could still not be taken {lasted} after its grant",
-        f"{wording.when(faults, cluster)} during the lease; {cluster.named(elected[0].node)} took over",
-        cause="leases ended under the leader that had granted them, but this one passed to a new leader" * shown,
-        fix="make a new leader expire the leases that it inherits" * shown,
-        docs="mistakes#an-inherited-lease" * shown,
+        f"{who}'s lease of {lease_s:g} s had not ended {wording.duration(lasted_s)} after its grant",
+        wording.when(in_lease or cluster.story_faults[-wording.FAULTS_MAX :], cluster),
+        calls=(grant.index, refusal.index),
+        heading="stuck lock",
+        may_be_client=not (in_lease or others_end),
+    )
+    if _was_set_back(in_lease, cluster, grant, lasted_s - lease_s):
+        return replace(found, cause=clocks.ONLY_FAULT, fix=clocks.FIX, docs=clocks.DOCS)
+    leader = cluster.leader_at(grant.end)
+    failures = [fault for fault in in_lease if leader is not None and cluster.takes_out(fault, leader)]
+    if not failures or not (elected := cluster.elections(grant.end, refusal.index)):
+        return found
+    return replace(
+        found,
+        when=f"{wording.when(failures, cluster)} during the lease; {cluster.named(elected[0].node)} took over",
+        cause="leases ended under the leader that had granted them, but this one passed to a new leader" * others_end,
+        fix="make a new leader expire the leases that it inherits" * others_end,
+        docs="mistakes#an-inherited-lease" * others_end,
+    )
+
+
+def _was_set_back(in_lease: Sequence[Fault], cluster: Cluster, grant: Operation, overdue_s: float) -> bool:
+    """Return whether the only fault set the granting node's wall clock back, by more than its lease was overdue."""
+    if len(in_lease) != 1 or in_lease != cluster.story_faults or not shifts_clock(fault := in_lease[0]):
+        return False
+    details = cluster.timeline.details.get(fault.id, {})
+    is_enough = details.get("clock") == "wall" and -(details.get("jump") or 0) / NANOSECONDS > overdue_s
+    return (
+        is_enough and grant.end < cluster.in_effect_from(fault) and cluster.possible_servers(grant) <= {*fault.targets}
     )
 
 
 def _unexpired_grant(incident: Incident) -> tuple[Operation, Operation] | None:
     """Return the last grant of a stuck lock, if only its lease could have ended it, and the last refusal."""
     cluster, cited = incident.cluster, incident.cited
-    if incident.finding.claim != availability.CLAIM or cluster.promises is None or cluster.promises.lease != "ends":
+    if cluster.promises is None or cluster.promises.lease != "ends" or cluster.promises.several:
         return None
-    if len(cited) < 2 or not is_grant(grant := cited[0]) or not refused(refusal := cited[-1]):
+    if incident.finding.claim not in (availability.CLAIM, asserted.CLAIM) or not cited or not refused(cited[-1]):
         return None
-    later = [call for call in cluster.history.by_key[grant.key] if grant.end < call.index < refusal.index]
-    if any(call.outcome == "ok" for call in later):
+    calls = cluster.history.by_key[cited[-1].key]
+    grant = next((call for call in reversed(calls) if is_grant(call) and call.end < cited[-1].index), None)
+    if grant is None or grant.lease_ns is None:
         return None
+    later = list(takewhile(lambda call: not _may_have_changed(call), (one for one in calls if grant.end < one.index)))
     # A waiter that gave up may only have had errors.
-    expiry_ns = grant.last_time + (grant.lease_ns or 0)
-    return (grant, refusal) if any(is_refusal(call) and expiry_ns < call.invoke.time for call in later) else None
+    expiry_ns = grant.last_time + grant.lease_ns
+    if cited[-1] not in later or not any(is_refusal(call) and expiry_ns < call.invoke.time for call in later):
+        return None
+    # A story's step may go on asking after the checker has seen enough.
+    next_fault = min((fault.start for fault in cluster.faults if cited[-1].index < fault.start), default=OPEN)
+    retries = (
+        call for call in later if is_refusal(call) and call.process == cited[-1].process and call.end < next_fault
+    )
+    return grant, max([cited[-1], *retries], key=lambda call: call.last_time)
+
+
+def _may_have_changed(call: Operation) -> bool:
+    """Return whether a call took, released or renewed its lock, or may have renewed it."""
+    return (call.outcome == "ok" and call.f in ("acquire", "release", "renew")) or (call.f, call.outcome) == (
+        "renew",
+        "info",
+    )
 
 
 def _another_lease_ended(cluster: Cluster) -> bool:

@@ -41,6 +41,7 @@ def confirmed_by_minority(incident: Incident) -> Diagnosis | None:
         when=wording.when(blocking, cluster) + _took_over(_successor(incident, node), cluster),
         cause=f"{cluster.named(node)} confirmed the {_noun(write)} while it could reach {reach}",
         fix=_majority_first(write),
+        alone=(write.index, node),
         docs=UNREPLICATED,
     )
 

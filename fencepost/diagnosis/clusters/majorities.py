@@ -37,6 +37,7 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
         fix="confirm a change only after a majority has stored it" if writes else fix,
         docs=UNREPLICATED if writes else "",
         origin=call.index,
+        alone=(call.index, node) if call.outcome == "ok" else None,
     )
 
 

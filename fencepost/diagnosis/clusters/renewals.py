@@ -43,5 +43,6 @@ def lost_renewal(incident: Incident) -> Diagnosis | None:
         cause=f"{cluster.named(node)} confirmed a renewal while it was cut off from a majority",
         fix="confirm a renewal only after a majority has stored it, or has confirmed the leader",
         docs=UNREPLICATED,
+        alone=(renewal.index, node),
         calls=(*found.calls, renewal.index),
     )

@@ -8,19 +8,20 @@ thing that can have happened in between. Wrong advice costs its reader more than
 2. It states a cause only if the run shows it, and a fix only if every bug that fits the evidence needs that fix.
 3. A fault is not blamed for being near. Either an `Experiment` has shown that the bug needs it, or it is the only
    explanation, and the run has no such violation without it (`controls`).
-4. It names a node only if that node must have served the call. See `Cluster.server`.
+4. It names a node only if that node must have served the call. See `Cluster.server`, and `proof` for its reply.
 
 To name another failure, write a function from an `Incident` to a `Diagnosis` or None, and add it to `RULES`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
 from checker import Finding, History, Promises
 from checker.claims import log_messages
+from cluster.wire.log import Record
 from fencepost.diagnosis.clusters import (
     clocks,
     leases,
@@ -28,6 +29,7 @@ from fencepost.diagnosis.clusters import (
     lost_writes,
     majorities,
     outages,
+    proof,
     renewals,
     replicas,
     tokens,
@@ -52,7 +54,7 @@ RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
     lost_writes.forgotten_grant,
     tokens.counter_went_back,
     replicas.diverged,
-    leases.inherited_lease_did_not_end,
+    leases.lease_did_not_end,
     outages.node_died_at_restart,
     outages.one_kind_of_call_fails,
     outages.node_stayed_out,
@@ -67,10 +69,12 @@ def diagnose(
     experiment: Experiment | None = None,
     *,
     used_cluster: bool = False,
+    replies: Sequence[Record] | None = None,
 ) -> Diagnosis | None:
     """Return what led to a violation, or None if no rule fits. Without `promises`, clients keep their nodes.
 
-    A `used_cluster` may have had faults before this history began, as in the earlier periods of a search.
+    A `used_cluster` may have had faults before this history began, as in the earlier periods of a search. `replies` is
+    the wire log of an adapter's clients, even an empty one. The history of Fencepost's own client has its replies.
     """
     cluster = Cluster.at(finding, history, promises)
     if finding.claim == log_messages.CLAIM:
@@ -82,7 +86,12 @@ def diagnose(
     experiment = experiment or Experiment()
     incident = Incident(finding, cluster, needs_its_faults=experiment.covers(cluster.faults), used_cluster=used_cluster)
     found = next(filter(None, (rule(incident) for rule in RULES)), None)
-    if found is None or not incident.needs_its_faults:
+    if found is None:
+        return None
+    found = proof.of_witness(found, incident)
+    if replies is not None:
+        found = proof.of_reply(found, incident, replies)
+    if not incident.needs_its_faults:
         return found
     if len(cluster.story_faults) > 1:  # a rule names only those after the last right answer
         found = replace(found, when=wording.when(cluster.story_faults, cluster))

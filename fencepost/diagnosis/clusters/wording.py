@@ -41,6 +41,8 @@ _ON_LINKS = {
     "reorder": "reordering messages",
     "corrupt": "corrupting messages",
 }
+#: The options of faults that are their size, by their names in a scenario.
+_SIZES = ("jump", "strobe", "delay", "rate", "share", "largest", "slow_ms", "age_ms", "bits", "cpu", "memory", "port")
 
 
 def duration(seconds: float) -> str:
@@ -54,6 +56,26 @@ def listed(nodes: Iterable[str]) -> str:
 
 def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
     """Return a clause such as "n1 is killed". In the `past` tense, it also says which node was the leader."""
+    text = _happening(fault, cluster, past=past)
+    return text if _jump_ns(fault, cluster) else text + size(fault, cluster)
+
+
+def size(fault: Fault, cluster: Cluster) -> str:
+    """Return the settings that say how strong a fault was, such as " (delay 200 ms)"; nothing if it has none."""
+    details = cluster.timeline.details.get(fault.id, {})
+    parts = [f"{name.removesuffix('_ms')} {_amount(name, details[name])}" for name in _SIZES if details.get(name)]
+    return f" ({', '.join(parts)})" if parts else ""
+
+
+def _amount(name: str, value: object) -> str:
+    if isinstance(value, list | tuple):  # a range of durations
+        return f"{' to '.join(map(str, dict.fromkeys(value)))} ms"
+    if name in ("jump", "strobe") and isinstance(value, int | float):
+        return f"{value / NANOSECONDS:g} s"
+    return f"{value}{' ms' * name.endswith('_ms')}"
+
+
+def _happening(fault: Fault, cluster: Cluster, *, past: bool) -> str:
     leader = cluster.unchallenged_leader(fault) if past else None
     if fault.cuts and traits(fault.kind).topology is not Topology.CUT:
         effect = _ON_LINKS.get(fault.kind, f"hit by the fault {fault.kind}")

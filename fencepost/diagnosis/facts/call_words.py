@@ -88,19 +88,19 @@ def result(call: Operation, cluster: Cluster) -> str:
     """Return how a call ended. If its client chooses its own node, name the one that must have answered."""
     is_answer = call.outcome != "info" and call.f != LOST  # a client may answer a check by itself
     server = cluster.server(call) if is_answer and cluster.size > 1 and cluster.roams else None
-    return _outcome(call) + (f", by {cluster.named(server)}" if server else "")
+    return outcome(call) + (f", by {cluster.named(server)}" if server else "")
 
 
-def _outcome(call: Operation) -> str:
+def outcome(call: Operation) -> str:
     if confirms_hold(call):
         return "still held"
     if (call.f, call.outcome, call.error) == ("acquire", "fail", error_reasons.TIMEOUT):
         return "refused after its wait"
     if call.outcome != "ok":
-        outcome = "failed" if call.outcome == "fail" else "outcome unknown"
+        ending = "failed" if call.outcome == "fail" else "outcome unknown"
         if (drawn := late_token(call)) is not None:
-            outcome += f" after it had got token {drawn}"
-        return _ERRORS.get(call.error or "") or f"{outcome}, {error(call)}"
+            ending += f" after it had got token {drawn}"
+        return _ERRORS.get(call.error or "") or f"{ending}, {error(call)}"
     if call.f == "inspect":
         return "free" if call.token is None else f"held with token {call.token}"
     if call.completion is not None and UNCONFIRMED in (call.completion.value or {}):

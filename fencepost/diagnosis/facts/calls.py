@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import groupby
 
 from checker.history import Operation
@@ -13,7 +13,7 @@ from cluster.libraries.call_options import DROP, FORK
 from cluster.plurals import counted
 from fencepost.diagnosis.clusters import story_steps
 from fencepost.diagnosis.clusters.cluster import Cluster
-from fencepost.diagnosis.clusters.incident import is_grant
+from fencepost.diagnosis.clusters.incident import is_failure, is_grant
 from fencepost.diagnosis.facts import call_words
 from fencepost.diagnosis.facts.fact import Fact, clock, invocations, repeats
 from fencepost.diagnosis.facts.requests import Requests
@@ -47,7 +47,40 @@ def on_locks(decisive: Sequence[Operation], cluster: Cluster, end: int) -> list[
         for call in calls:
             if start <= position(call) <= until or (call.index < until < position(call) and _may_have_acted(call)):
                 found[call.index] = call
-    return sorted(found.values(), key=lambda call: position(call) if position(call) <= end else call.index)
+    return in_order(found.values(), end)
+
+
+def in_order(calls: Iterable[Operation], end: int) -> list[Operation]:
+    """Return each call once, by its answer, or by its start if it had none at the position `end`."""
+    unique = {call.index: call for call in calls}
+    return sorted(unique.values(), key=lambda call: position(call) if position(call) <= end else call.index)
+
+
+def since_last_answer(call: Operation, cluster: Cluster) -> list[Operation]:
+    """Return the failed calls of a call's client just before it, on any lock, and the last one that got an answer."""
+    client = cluster.timeline.client(call.process)
+    earlier = (one for one in reversed(cluster.history.operations) if position(one) < call.index)
+    found = []
+    for one in (one for one in earlier if cluster.timeline.client(one.process) == client):
+        found.append(one)
+        if not is_failure(one):
+            break
+    return found if is_failure(call) or any(map(is_failure, found)) else []
+
+
+def holders(call: Operation, listed: Sequence[Operation], cluster: Cluster) -> Iterator[Fact]:
+    """Yield the shared grants that had not been released when a call began, unless all of them are `listed`."""
+    held: dict[Hashable, Operation] = {}
+    for one in cluster.history.by_key[call.key]:
+        caller = cluster.timeline.client(one.process), thread_of(one)
+        if is_grant(one) and is_shared(one) and one.end < call.index:
+            held[caller] = one
+        elif one.f == "release" and one.index < call.index:
+            held.pop(caller, None)
+    if len(held) > 1 and not set(invocations(held.values())) <= set(invocations(listed)):
+        clients = sorted({cluster.timeline.client(one.process) for one in held.values()})
+        text = f"{counted(len(clients), 'client')} acquired it in shared mode, and did not release it"
+        yield Fact(call.invoke.time, f"{text}: {', '.join(map(str, clients))}", invocations(held.values()))
 
 
 def _may_have_acted(call: Operation) -> bool:

@@ -41,8 +41,13 @@ def of_violation(
     is_of_one_lock = len({call.key for call in decisive}) == 1 and finding.key is not None
     on_lock = calls.on_locks(decisive, cluster, end) if is_of_one_lock or not is_outage else []
     start = min((call.index for call in decisive), default=(finding.details.between or [end - 1])[0])
+    last = max(decisive, key=calls.position, default=None)
+    if last is not None and on_lock:
+        on_lock = calls.in_order([*on_lock, *calls.since_last_answer(last, cluster)], end)
 
     found = nodes.faults_and_leaders(cluster, start, end, decisive, on_lock)
+    if last is not None:
+        found += calls.holders(last, on_lock, cluster)
     found += calls.facts(on_lock, decisive, cluster, Requests(wire, cluster), end, [fact.time for fact in found])
     if is_outage and (cluster.size > 1 or not on_lock):
         listed = set(invocations(on_lock))

@@ -120,7 +120,8 @@ def _of_cluster(failure: Failure, attempt: Attempt, blame: Blame, *, used_cluste
     """Return what went wrong in the cluster, unless the client's code is to blame."""
     if failure.source is not None or mistakes.blames_client(failure.mistake):
         return None
-    diagnosis = clusters.diagnose(blame.finding, attempt.evidence.history, attempt.promises, used_cluster=used_cluster)
+    history, replies = attempt.evidence.history, blame.wire if attempt.case.scenario.library else None
+    diagnosis = clusters.diagnose(blame.finding, history, attempt.promises, used_cluster=used_cluster, replies=replies)
     return facts.stored_in(diagnosis, blame.finding, blame.history, attempt.promises)
 
 

@@ -13,10 +13,10 @@ from fencepost.atomic_files import document
 from fencepost.command_hints import command
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.blame import Blame
-from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.locktest.results.result import BASICS, Failure, LockTestResult
-from fencepost.report import bug_entry, entry_facts, explanation, request_diagram
+from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry, replay_command
+from fencepost.report.descriptions import Conclusions, Recorded, describe
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
@@ -25,27 +25,27 @@ from fencepost.vocabulary import plain
 
 def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) -> BugEntry:
     """Return a failure's entry as it is stored. Its facts, diagram and logs need the directory of its `test`."""
-    run = None if test is None or failure.folder is None else RunFolder(test / failure.folder)
-    entry = BugEntry(
-        failure.violated,
+    found = Conclusions(
         failure.sentence,
-        failure.id or "",
-        where=_where(failure),
-        when="" if failure.claim == BASICS else when(failure),
-        more=(*failure.rows, *(("Also", _also(failure, other)) for other in failure.also)),
+        "" if failure.claim == BASICS else when(failure),
+        _where(failure),
+        failure.mistake,
+        failure.diagnosis,
+        failure.seen,
+        failure.hint,
+        failure.shown_as,
     )
-    if failure.folder is None:
-        entry = entry.shown_with(*bug_entry.labelled("Calls", [call.describe() for call in failure.calls]))
-    if failure.diagnosis is not None:
-        entry = bug_entry.diagnosed(failure.diagnosis, entry)
-    elif failure.mistake is not None:
-        entry = failure.mistake.explaining(entry)
-    else:
-        entry = replace(entry, seen=plain(failure.seen), hint=failure.hint, shown_as=failure.shown_as)
-    if run is not None:
+    run = None
+    if test is not None and failure.folder is not None:
         with contextlib.suppress(OSError, HistoryError):  # the entry is of use without its run
-            return _with_run(entry, failure, run, drawn=drawn)
-    return entry
+            run = _recorded(failure, RunFolder(test / failure.folder))
+    if run is not None and (clients := run.cluster.timeline.clients):
+        found = replace(found, blame=Blame(run.finding, run.cluster.history, run.wire, clients))
+    entry = describe(failure.violated, found, run, drawn=drawn)
+    rows = [*failure.rows, *(("Also", _also(failure, other)) for other in failure.also)]
+    if failure.folder is None:
+        rows += bug_entry.labelled("Calls", [call.describe() for call in failure.calls])
+    return replace(entry, id=failure.id or "", more=(*rows, *entry.more))
 
 
 def when(failure: Failure) -> str:
@@ -121,21 +121,11 @@ def violation_of(failure: Failure, run: RunFolder) -> checker.Finding | None:
     return min(violations, key=difference, default=None)
 
 
-def _with_run(entry: BugEntry, failure: Failure, run: RunFolder, *, drawn: bool) -> BugEntry:
+def _recorded(failure: Failure, run: RunFolder) -> Recorded | None:
     if (finding := violation_of(failure, run)) is None:
-        return entry
-    stored, history = StoredRun(run), checker.read(run.history)
-    cluster = Cluster.at(finding, history, stored.drawing_options.promises)
-    clients = cluster.timeline.clients
-    blame = Blame(finding, history, stored.wire, clients) if clients else None
-    if drawn:
-        view = HistoryView.of(history.events, stored.drawing_options)
-        culprit = None if blame is None else blame.request
-        entry = replace(entry, diagram=request_diagram.diagram(finding, view, stored.wire, culprit))
-    suspects = entry_facts.suspects_of(blame)
-    return entry_facts.added(
-        entry, finding, cluster, run, wire=stored.wire, diagnosis=failure.diagnosis, suspects=suspects
-    )
+        return None
+    stored = StoredRun(run)
+    return Recorded(finding, HistoryView.of(checker.read(run.history).events, stored.drawing_options), stored.wire, run)
 
 
 def _where(failure: Failure) -> tuple[str, ...]:

@@ -10,17 +10,17 @@ from pathlib import Path
 from typing import Any
 
 import checker
-from checker import Finding, History
+from checker import Finding
 from checker.claims import asserted, leases, linearizable, replica_digests
 from checker.history import Event
 from checker.severity import is_safety, worst_first
+from cluster.code_identity import without_aliases
 from fencepost import vocabulary
 from fencepost.atomic_files import write_text
-from fencepost.diagnosis import clusters, first_violations, mistakes
-from fencepost.diagnosis.client_traces import Traces
-from fencepost.diagnosis.clusters.cluster import Cluster
-from fencepost.report import bug_entry, entry_facts, explanation, node_logs, request_diagram, run_entries
+from fencepost.diagnosis import clusters, first_violations
+from fencepost.report import bug_entry, explanation, node_logs, phrases, run_entries
 from fencepost.report.bug_entry import BugEntry, escaped
+from fencepost.report.descriptions import Recorded
 from fencepost.report.explanation import Step
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
@@ -32,6 +32,8 @@ from fencepost.terminal_escaping import escape_controls
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
 MESSAGE_LINES_MAX = 12
+#: A title names the faults if that takes no more than this.
+WHEN_CHARACTERS_MAX = 90
 #: The checks whose messages have the nodes' own logs, or a proof that no order of the calls is possible.
 _WITH_REASONING = (replica_digests.CLAIM, linearizable.CLAIM, leases.CLAIM)
 _INDEXES = re.compile(r"\[\d+(-\d+)?]")
@@ -54,28 +56,19 @@ def write(
     violations = [finding for _, finding in explanation.in_reading_order(results, claim)]
     if not violations:
         return
-    stored = StoredRun(folder)
-
-    def explained(finding: Finding) -> explanation.Explanation:
-        return explanation.explain_finding(finding.claim, finding, events, stored.drawing_options, stored.wire)
-
-    told = explained(violations[0])
     if not entries:
+        run = recorded(folder, violations[0], events)
         for finding in first_violations.select(violations):
-            own = told if finding is violations[0] else explained(finding)
-            own = replace(own, cited=[*own.cited, *_cited_by_nodes(finding, violations)])
-            entry = entry_of(folder, finding, own, events, root, experiment)
+            entry = entry_of(replace(run, finding=finding), root, experiment, _cited_by_nodes(finding, violations))
+            entry = _with_failed_step(entry, finding, [] if entries else violations)
             if not entries:
-                entries.append(_with_failed_step(entry, finding, violations))
+                entries.append(entry)
             elif first_violations.is_one_failure(violations[0], finding):
                 entries[0] = _merged(entries[0], entry)
             elif _is_news(entry, entries):
                 entries.append(entry)
         bug_entry.write(folder.path, entries)
-    shown = {index for evidence in entries[0].evidence for index in evidence.events[:1]}
-    moments = [event.time for event in events if event.index in shown]
-    lines = _lines(folder, entries[0], explanation.with_logs(told, folder, moments), results)
-    write_text(folder.issue, "\n".join(lines) + "\n")
+    write_text(folder.issue, "\n".join(_lines(folder, entries[0], results)) + "\n")
 
 
 def _cited_by_nodes(finding: Finding, violations: Sequence[Finding]) -> list[int]:
@@ -86,22 +79,24 @@ def _cited_by_nodes(finding: Finding, violations: Sequence[Finding]) -> list[int
 
 
 def _with_failed_step(entry: BugEntry, finding: Finding, violations: Sequence[Finding]) -> BugEntry:
-    """Return the entry with the `expect` that failed because of its violation, if one did."""
+    """Return the entry with the `expect` that is its violation, or that failed because of it."""
+    if finding.claim == asserted.CLAIM:
+        return entry.shown_with(("Step", finding.headline))
     for step in violations:
         if step.claim == asserted.CLAIM and first_violations.is_one_failure(finding, step):
-            return _merged(entry, BugEntry(step.claim, step.message.partition("\n")[0]))
-    if finding.claim == asserted.CLAIM and entry.diagnosis:  # its sentence is that of the diagnosis
-        return entry.shown_with(("Step", finding.message.partition("\n")[0]))
+            return replace(entry, covers=(*entry.covers, step.claim)).shown_with(("Step", step.headline))
     return entry
 
 
 def _merged(first: BugEntry, later: BugEntry) -> BugEntry:
-    """Return one entry for a failed `expect` and the violation behind it: the one that explains more."""
+    """Return one entry for a failed `expect` and the violation behind it. The step leads only if it explains more."""
     if later.claim in first.covers:
         return first
-    main, other = (later, first) if later.is_diagnosed and not first.is_diagnosed else (first, later)
-    row = ("Step", other.sentence) if other.claim == asserted.CLAIM else ("Also", f"{other.kind} (`{other.claim}`)")
-    return replace(main, covers=(*main.covers, other.claim)).shown_with(row)
+    step, violation = (first, later) if first.claim == asserted.CLAIM else (later, first)
+    if step.is_diagnosed and not violation.is_diagnosed:
+        also = "Also", f"{violation.kind} (`{violation.claim}`)"
+        return replace(step, covers=(*step.covers, violation.claim)).shown_with(also)
+    return replace(violation, covers=(*violation.covers, *step.covers, step.claim)).shown_with(*step.more)
 
 
 def _is_news(entry: BugEntry, entries: Sequence[BugEntry]) -> bool:
@@ -126,43 +121,19 @@ def _repeats(entry: BugEntry, earlier: BugEntry) -> bool:
 
 
 def entry_of(
-    folder: RunFolder,
-    finding: Finding,
-    told: explanation.Explanation,
-    events: Sequence[Event],
-    root: Path | None = None,
-    experiment: clusters.Experiment | None = None,
+    run: Recorded, root: Path | None = None, experiment: clusters.Experiment | None = None, suspects: Sequence[int] = ()
 ) -> BugEntry:
-    """Return the entry of a violation in a run that is no case of a test.
+    """Return `run_entries.entry_of` a stored run. The default `experiment` is the one that its scenario records."""
+    if experiment is None and run.folder is not None:
+        experiment = _recorded_experiment(StoredRun(run.folder), run.finding)
+    return run_entries.entry_of(run, root, experiment, suspects)
 
-    `root` is the adapter's directory if the run is a script of a library. Its clients may have been traced. The
-    default `experiment` is the one that the run's scenario records.
-    """
+
+def recorded(folder: RunFolder, finding: Finding, events: Sequence[Event]) -> Recorded:
+    """Return a violation with what its stored run recorded. `folder` may be the path of a bare history."""
     stored = StoredRun(folder)
-    options = stored.diagnosis_options
-    if root is None:
-        blame = run_entries.LibraryRun(events, stored.wire, options.promises).blame(finding) if stored.wire else None
-    else:
-        on_files = folder.section("system").get("name") == "files"
-        blame = run_entries.LibraryRun(events, stored.wire, options.promises).blame_of_script(
-            finding, on_files=on_files
-        )
-    cluster = Cluster.at(finding, History.of(events), options.promises)
-    entry = run_entries.entry_of(finding, told, blame, cluster)
-    suspects = list(told.cited)
-    if blame is not None and root is not None:
-        entry = run_entries.of_script(entry, blame, Traces(folder), root)
-    if root is not None or entry.cause:
-        suspects += entry_facts.suspects_of(blame)
-    has_only_a_line = bool(entry.where) and not entry.cause
-    diagnosis = None
-    if blame is None or not (has_only_a_line or mistakes.blames_client(mistakes.recognize(blame))):
-        experiment = experiment or _recorded_experiment(stored, finding)
-        diagnosis = clusters.diagnose(finding, cluster.history, options.promises, experiment)
-    if diagnosis is not None:
-        drawn = entry.diagram or request_diagram.diagram(finding, HistoryView.of(events, options), ())
-        entry = bug_entry.diagnosed(diagnosis, replace(entry, diagram=drawn, seen="", shown_as=None))
-    return entry_facts.added(entry, finding, cluster, folder, wire=stored.wire, diagnosis=diagnosis, suspects=suspects)
+    view = HistoryView.of(events, stored.diagnosis_options)
+    return Recorded(finding, view, stored.wire, folder if folder.path.is_dir() else None)
 
 
 def _recorded_experiment(stored: StoredRun, finding: Finding) -> clusters.Experiment | None:
@@ -178,33 +149,57 @@ def _recorded_experiment(stored: StoredRun, finding: Finding) -> clusters.Experi
 
 
 def steps(explanation: Sequence[Step]) -> str:
-    """Return the steps of an explanation as a numbered Markdown list."""
+    """Return the steps that an earlier release stored with a finding, as a numbered Markdown list."""
     lines = (f"{step.time / 1e9:.3f} s: **{escaped(step.what)}**{escaped(step.more)}" for step in explanation)
     return "\n".join(f"{number}. {line}" for number, line in enumerate(lines, 1))
 
 
 def logs(lines: Sequence[str]) -> str:
-    """Return a Markdown section with the lines of `node_logs.as_text`, if any. Nothing can end an indented block."""
+    """Return a Markdown section with a finding's log lines, if any. Nothing can end an indented block."""
     return "".join(["## What the nodes logged\n\n", *(f"    {line}\n" for line in lines), "\n"]) if lines else ""
 
 
-def _lines(
-    folder: RunFolder, entry: BugEntry, told: explanation.Explanation, results: Mapping[str, Any]
-) -> Iterator[str]:
-    subject, recorded = folder.subject(), folder.recorded()
-    mounts = _mounts(folder)
+def title(folder: RunFolder, entry: BugEntry) -> str:
+    """Return the software with its version, what it did wrong, and after which faults if that is short."""
+    is_telling = entry.when not in ("", phrases.NO_FAULT, phrases.NO_TIME) and len(entry.when) <= WHEN_CHARACTERS_MAX
+    what = entry.title + f"; {entry.when}" * (is_telling and not entry.where)
+    return ": ".join(filter(None, (_software(folder, entry.at_fault), what)))
+
+
+def _software(folder: RunFolder, at_fault: str) -> str:
+    """Return the server, the client, or both if the evidence does not say which is at fault."""
+    subject, library = folder.subject(), folder.section("library")
+    if subject is None:
+        return ""
     # With mounts, the image may be only the runtime of the user's own server.
-    title = f"{subject.release}{' with mounted files' * bool(mounts)}: {entry.title}" if subject else entry.title
-    library = folder.section("library")
-    if subject and subject.kind == "package" and library.get("shipped") is False:
-        title = f"{library.get('name')} with {title}"  # the package may only be the driver of the user's own lock
-    yield f"# {escaped(title)}\n"
+    mounted = " with mounted files" * bool(_mounts(folder))
+    if not library:
+        return subject.release + mounted
+    servers = [part.release for part in without_aliases(folder.components()) if part.kind in ("image", "server")]
+    is_server = subject.kind in ("image", "server")
+    server = subject.release if is_server else next(iter(servers), "")
+    client = str(library.get("name")) if is_server else subject.release
+    if subject.kind == "package" and library.get("shipped") is False:
+        client = f"{library.get('name')} with {client}"  # the package may only be the driver of the user's own lock
+    if at_fault == bug_entry.CLIENT or not server or folder.section("system").get("name") == "files":
+        return client
+    if at_fault == bug_entry.SERVER:
+        return server + mounted
+    is_of_library = not is_server and not (subject.kind == "file" and library.get("shipped"))
+    return f"{client}, on {server}{mounted}" if is_of_library else f"{server}{mounted}, through {client}"
+
+
+def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> Iterator[str]:
+    subject, versions, mounts = folder.subject(), folder.recorded(), _mounts(folder)
+    yield f"# {escaped(title(folder, entry))}\n"
     yield f"Failed check: {vocabulary.check(entry.claim)} (`{entry.claim}`).\n"
     yield entry.markdown()
-    if told.steps and not entry.steps:
-        yield f"## What happened\n\n{steps(told.steps)}\n"
+    if entry.logs:
+        whole = ", ".join(file.relative_to(folder.path).as_posix() for file in node_logs.files(folder).values())
+        note = "**Logs** has the kinds of line that were new before the violation, the latest first."
+        yield note + f" The whole logs: {escaped(whole)}." * bool(whole) + "\n"
     yield from _failed_checks(results)
-    yield logs(node_logs.as_text(told.logs)) + "## Versions\n"
+    yield "## Versions\n"
     facts = {
         "Tested": subject and subject.label,
         "Commit": subject and subject.commit,
@@ -213,7 +208,7 @@ def _lines(
         "Server": folder.section("system").get("version"),
         "Client": _client_version(folder),
         "Clients' Python": folder.section("library").get("python"),
-        "Fencepost": f"{recorded.get('fencepost')} on {recorded.get('platform')}",
+        "Fencepost": f"{versions.get('fencepost')} on {versions.get('platform')}",
     }
     yield from (f"- {name}: {escaped(str(value))}" for name, value in facts.items() if value)
     yield from _promises(folder)

@@ -10,7 +10,6 @@ and then gives the cause too.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -30,7 +29,8 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters
 
 NOTICE = "running the steps once more to find the source line; Ctrl-C skips that"
-_EXPLANATION = ("where", "cause", "fix", "docs", "seen", "hint", "shown_as")
+_EXPLANATION = ("where", "cause", "fix", "docs", "seen", "hint", "shown_as", "at_fault")
+IN_RERUN = "in a traced rerun, where another client failed"
 
 
 def scripted_adapter(scenario: Scenario) -> Adapter | None:
@@ -49,12 +49,20 @@ def is_useful(outcome: Outcome) -> bool:
         return False
     if scenario.repeat > 1 or scenario.workload.load:  # a race may take minutes to show again
         return False
-    if all(entry.diagnosis for entry in bug_entry.read(outcome.folder.path)):
+    entries = bug_entry.read(outcome.folder.path)
+    if all(entry.at_fault == bug_entry.SERVER for entry in entries):
         return False
     adapter = scripted_adapter(scenario)
     if adapter is None or adapter.program is not None or is_traced_at_once(scenario):
         return False
+    if any(map(_needs_replies, entries)):
+        return scenario.workload.wire is not False
     return any(_may_get_line(blame, scenario) for blame in _blames(outcome))
+
+
+def _needs_replies(entry: BugEntry) -> bool:
+    """Return whether an entry has two causes, of which only the server's replies could rule one out."""
+    return bool(entry.diagnosis and entry.cause) and not entry.at_fault
 
 
 def _blames(outcome: Outcome) -> Iterator[Blame]:
@@ -72,9 +80,13 @@ def _may_get_line(blame: Blame, scenario: Scenario) -> bool:
     return bool(gains_requests) or source_lines.may_find(blame)
 
 
-def with_requests(scenario: Scenario) -> Scenario:
-    """Return the scenario of the second run, which records requests unless that is declined or would alter a fault."""
-    if scenario.workload.wire is not None or not recording_proxies.change_no_fault(scenario):
+def with_requests(scenario: Scenario, entries: Sequence[BugEntry] = ()) -> Scenario:
+    """Return the scenario of the second run, which records requests unless that is declined or would alter a fault.
+
+    That risk is taken if the first run's `entries` need the replies. An altered fault may only cost their explanation.
+    """
+    is_worth_it = recording_proxies.change_no_fault(scenario) or any(map(_needs_replies, entries))
+    if scenario.workload.wire is not None or not is_worth_it:
         return scenario
     return replace(scenario, workload=replace(scenario.workload, wire=True))
 
@@ -96,23 +108,29 @@ def with_line(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool = T
     Unless the first run has `recorded` its requests, the lack of a cause says nothing.
     """
     for other in traced:
-        says_more = other.where or (other.cause and not entry.cause)
+        says_more = bool(other.where or (other.cause and not entry.cause))
         same_cause = other.cause == entry.cause or not (recorded or entry.cause)
-        if says_more and same_cause and (other.claim, _clients(other)) == (entry.claim, _clients(entry)):
-            explained = replace(entry, logs=(), **{field: getattr(other, field) for field in _EXPLANATION})
-            if other.docs == Mistake(NO_HEARTBEAT, "").page:
-                explained = replace(explained, sentence=other.sentence)
-            if not recorded:
-                explained = explained.shown_with(*bug_entry.labelled("Rerun", _steps_with_requests(other)))
-            is_of_rerun = other.seen not in ("", entry.seen)  # the stored history does not show it
-            return replace(explained, seen=f"in a traced rerun, {other.seen}") if is_of_rerun else explained
+        if _needs_replies(entry):
+            says_more = same_cause = bool(other.at_fault and other.cause)
+        if not says_more or not same_cause or other.claim != entry.claim:
+            continue
+        if other.clients != entry.clients:
+            # Two holders may have come about in another way, but an exception is the same in any client.
+            if entry.safety or not other.where:
+                continue
+            return replace(entry, where=(f"{other.place} {IN_RERUN}", *other.where[1:]), at_fault=other.at_fault)
+        explained = replace(entry, **{field: getattr(other, field) for field in _EXPLANATION})
+        if other.docs == Mistake(NO_HEARTBEAT, "").page or (other.diagnosis and other.diagnosis == entry.diagnosis):
+            explained = replace(explained, sentence=other.sentence)
+        if not recorded:
+            if other.cause not in ("", entry.cause):
+                explained = replace(explained, cause=f"in a traced rerun, {other.cause}")
+            explained = explained.shown_with(*bug_entry.labelled("Rerun", _steps_with_requests(other)))
+        is_of_rerun = other.seen not in ("", entry.seen)  # the stored history does not show it
+        return replace(explained, seen=f"in a traced rerun, {other.seen}") if is_of_rerun else explained
     return entry
 
 
 def _steps_with_requests(entry: BugEntry) -> list[str]:
     """Return the lines of a rerun's `Seen` that have requests. Its cause rests on them, and the first run has none."""
     return [step for step, evidence in zip(entry.steps, entry.evidence, strict=True) if evidence.requests]
-
-
-def _clients(entry: BugEntry) -> list[str]:
-    return re.findall(r"[Cc]lient (\d+)", entry.sentence)

@@ -28,7 +28,8 @@ def raw_run(folder, cited):
         _lines(folder.wire),
         cited,
         promises=promises and promises.to_dict(),
-        logs={file.parent.name: file.read_text() for file in folder.path.glob("nodes/*/timed.log")},
+        logs={file.parent.name: file.read_text(errors="replace") for file in folder.path.glob("nodes/*/timed.log")}
+        | {file.name.split(".")[0]: file.read_text() for file in folder.path.glob("clients/*.timed.log")},
         traces=[event for event in traces if event[2]],
         verdicts="\n".join(one.message for _, one in explanation.worst_first(document(folder.results))),
     )

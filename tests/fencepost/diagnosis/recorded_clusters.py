@@ -8,16 +8,16 @@ writes `recorded/NAME.json.xz`, from a case or a period whose first violation of
 import lzma
 import sys
 from pathlib import Path
-from unittest import mock
 
 import msgspec
 from msgspec.structs import replace
 
 import checker
 from checker.events import NEMESIS, Event
-from fencepost.report import explanation
+from fencepost.report import run_entries
+from fencepost.report.descriptions import Recorded
+from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results import bug_report
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.diagnosis.failovers import diagnosis_of
 
@@ -41,9 +41,7 @@ class Recording(msgspec.Struct):
     def entry(self, directory):
         """Return the entry that a run in an empty directory gives the first violation."""
         finding, options = self.violation()[0], checker.Options(promises=self.promises)
-        told = explanation.explain_finding(self.claim, finding, self.events, options)
-        with mock.patch.object(StoredRun, "diagnosis_options", options):
-            return bug_report.entry_of(RunFolder(directory), finding, told, self.events)
+        return run_entries.entry_of(Recorded(finding, HistoryView.of(self.events, options), (), RunFolder(directory)))
 
     def of_keys(self, keys):
         kept = [one for one in self.events if (one.f not in _NOISE if one.process == NEMESIS else one.key in keys)]

@@ -1,6 +1,7 @@
 """What is named as the first thing that went wrong in a cluster, and when advice is given."""
 
 import lzma
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -183,7 +184,7 @@ def test_the_steps_name_the_leader_if_the_client_chose_its_own_node(promises, no
     run = history(leader(0, "n1"), grant(5, 2), *FAILOVER[2:])
     finding = finding_of(run, "mutual-exclusion", promises)
     told = explanation.explain_finding(finding.claim, finding, run.events, Options(promises=promises))
-    assert f"from {node}" in told.steps[0].more
+    assert re.search(f"(through|by) {node}", next(step.what for step in told.steps if "granted" in step.what))
 
 
 def test_an_entry_keeps_its_diagnosis_and_an_earlier_one_still_opens(tmp_path):

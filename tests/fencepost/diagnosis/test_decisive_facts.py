@@ -15,7 +15,7 @@ from fencepost.diagnosis.clusters import diagnose, wording
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.findings import same_bug
 from fencepost.locktest.results import bug_entries
-from fencepost.report import bug_entry, request_diagram, run_entries
+from fencepost.report import bug_entry, phrases, request_diagram
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report, step_table
@@ -109,7 +109,7 @@ def test_a_replica_that_stays_behind_is_one_entry_with_its_own_log(tmp_path):
     bug_report.write(folder, results.to_dict(), recording.events)
     (entry,) = bug_entry.read(tmp_path)
     assert (entry.claim, entry.covers) == ("asserted", ("available",))
-    assert entry.logs == ("4.100 s  n1  ERROR no such lease",)
+    assert "4.100 s  n1  ERROR no such lease" in entry.logs
 
 
 def test_an_issue_names_what_the_image_does_not_contain(tmp_path):
@@ -146,7 +146,7 @@ def test_a_violation_without_a_time_is_placed_by_its_term_and_blames_no_fault():
     finding = checker.Finding("agreement", checker.Verdict.INVALID, "two leaders", data={"term": 1})
     cluster = Cluster.at(finding, run, PINNED)
     assert "pause" not in str(facts.of_violation(finding, cluster))
-    assert "kill" not in run_entries.when(finding, cluster)
+    assert "kill" not in phrases.when(finding, cluster)
 
 
 def test_a_membership_change_leaves_the_sides_known_and_the_leader_unknown():

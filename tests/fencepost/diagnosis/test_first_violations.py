@@ -302,7 +302,7 @@ def test_a_traced_run_lends_its_line_only_to_the_same_mistake():
     line = ("lock.py:15 in release sent DEL",)
     same = replace(entry, sentence="second run", where=line)
     others = [replace(same, cause="SET came late"), replace(same, claim="fencing"), replace(same, where=())]
-    others.append(replace(same, sentence="Client 2 acquired the lock while client 0 held it"))
+    others.append(replace(same, clients=(0, 2)))
     assert source_line_rerun.with_line(entry, others) == entry
     assert source_line_rerun.with_line(entry, [*others, same]) == replace(entry, where=line)
 
@@ -311,7 +311,16 @@ def test_a_traced_run_lends_its_line_only_to_the_same_mistake():
 def test_a_traced_run_lends_its_cause_only_to_a_run_that_could_not_see_one(recorded, cause, lent):
     entry = bug_entry.BugEntry(EXCLUSION, "two holders", cause=cause)
     traced = replace(entry, where=("lock.py:15 in release sent DEL",), cause="DEL came late", fix="compare the owner")
-    assert source_line_rerun.with_line(entry, [traced], recorded=recorded) == (traced if lent else entry)
+    marked = replace(traced, cause=f"in a traced rerun, {traced.cause}")
+    assert source_line_rerun.with_line(entry, [traced], recorded=recorded) == (marked if lent else entry)
+
+
+def test_a_rerun_in_which_another_client_failed_lends_only_its_place():
+    entry = bug_entry.BugEntry("errors", "an acquire raised", clients=(10,), seen="client 10's acquire raised")
+    where = "lock.py:5 in wait raised the exception of client 8's acquire", "  raise Stop"
+    traced = replace(entry, clients=(8,), where=where, seen="client 8's acquire raised")
+    text = source_line_rerun.with_line(entry, [traced]).text()
+    assert ("lock.py:5" in text, "raise Stop" in text, "client 8" in text) == (True, True, False)
 
 
 @pytest.mark.parametrize("recorded", [False, True])

@@ -4,8 +4,6 @@ import re
 
 import pytest
 
-from checker import Options
-from fencepost.report import explanation
 from tests.fencepost.diagnosis.cluster_histories import fault, grant, history, leader
 from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, diagnosis_of, finding_of
 
@@ -18,17 +16,8 @@ def in_entry(*parts):
     ]
 
 
-def on_page(*parts):
-    run = history(*parts)
-    finding = finding_of(run, "mutual-exclusion", PINNED)
-    told = explanation.explain_finding(finding.claim, finding, run.events, Options(promises=PINNED))
-    return [step.what + step.more for step in told.steps]
-
-
 def verbs(steps):
-    return re.findall(
-        r"grants|killed|restarted|elected", " ".join(steps).replace(" gets ", " grants ").replace(" leads", " elected")
-    )
+    return re.findall(r"grants|killed|restarted|elected", " ".join(steps).replace(" leads", " elected"))
 
 
 #: The faults of `cluster_histories` are verified 10 ms after their start, and so are their ends.
@@ -39,23 +28,20 @@ STORIES = {
 }
 
 
-@pytest.mark.parametrize("shown", [in_entry, on_page])
 @pytest.mark.parametrize("name", STORIES)
-def test_a_dead_node_grants_nothing(name, shown):
-    steps = shown(leader(0, "n1"), *STORIES[name], grant(9, 2))
+def test_a_dead_node_grants_nothing(name):
+    steps = in_entry(leader(0, "n1"), *STORIES[name], grant(9, 2))
     assert verbs(steps) == ["grants", "killed", "restarted", "grants"]
 
 
-@pytest.mark.parametrize("shown", [in_entry, on_page])
-def test_a_long_story_keeps_the_restart_of_each_kill_that_it_shows(shown):
+def test_a_long_story_keeps_the_restart_of_each_kill_that_it_shows():
     kills = (fault("kill", "n1", at_s, at_s + 0.5) for at_s in range(3, 12))
-    steps = shown(leader(0, "n1"), grant(2, 1), *kills, grant(20, 2))
+    steps = in_entry(leader(0, "n1"), grant(2, 1), *kills, grant(20, 2))
     assert re.fullmatch("grants (killed restarted ){3,4}grants", " ".join(verbs(steps)))
 
 
-@pytest.mark.parametrize("shown", [in_entry, on_page])
-def test_a_leader_is_elected_before_it_grants(shown):
-    steps = shown(*FAILOVER[:3], grant(9, 3), leader(9.05, "n3"))
+def test_a_leader_is_elected_before_it_grants():
+    steps = in_entry(*FAILOVER[:3], grant(9, 3), leader(9.05, "n3"))
     assert verbs(steps) == ["grants", "killed", "elected", "grants"]
 
 
@@ -63,9 +49,8 @@ def role(at_s, name, node):
     return at_s, f'nemesis role {{"role": "{name}", "node": "{node}"}}'
 
 
-@pytest.mark.parametrize("shown", [in_entry, on_page])
-def test_nodes_have_the_roles_of_the_round_that_failed(shown):
+def test_nodes_have_the_roles_of_the_round_that_failed():
     rounds = [(at_s, f'nemesis round {{"round": {number}}}') for number, at_s in enumerate((1, 4, 20), 1)]
     roles = [role(2, "old", "n3"), role(4.5, "old", "n1"), role(8.5, "new", "n3"), role(21, "new", "n1")]
-    text = " ".join(shown(*FAILOVER, rounds, roles))
+    text = " ".join(in_entry(*FAILOVER, rounds, roles))
     assert set(re.findall(r"(\w+ \()?(n\d)", text)) == {("old (", "n1"), ("new (", "n3")}

@@ -7,10 +7,8 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from checker import Options
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
-from fencepost.report import explanation
 from fencepost.runs import runner
 from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
 from tests.sampling import first_quick
@@ -31,10 +29,6 @@ def test_the_entry_of_a_real_cluster_is_true(name, tmp_path):
     entry = recording.entry(tmp_path)
     assert entry.steps
     fact_check.check(msgspec.to_builtins(entry), run)
-    options = Options(promises=recording.promises)
-    for step in explanation.explain_finding(entry.claim, recording.violation()[0], recording.events, options).steps:
-        for server in re.findall(r"^ from ([^,.]+)|and (.+) confirms it", step.more):
-            assert all(map(run.may_have_served, run.nodes_in("".join(server))))
 
 
 @pytest.mark.parametrize(

@@ -101,10 +101,9 @@ def test_an_excerpt_keeps_the_holder_whose_expiry_started_a_waiters_lease(broken
     events = script.events(
         "0 acquire a\n0 ok\n1 acquire a\n@ 2.1\n1 ok\n@ 3\n2 acquire a\n2 ok\n@ 9\n3 acquire a\n3 ok"
     )
-    told = explanation.explain_finding(
-        *explanation.first_violation(checker.check(events, options=checker.Options(0.01)).to_dict()), events, 0.01
-    )
-    history_excerpt.write(RunFolder(broken / "store/latest"), events, told, RunFolder(tmp_path))
+    claim, violation = explanation.worst_first(checker.check(events, options=checker.Options(0.01)))[0]
+    told = explanation.explain_finding(claim, violation, events, 0.01)
+    history_excerpt.write(RunFolder(broken / "store/latest"), events, violation, told, RunFolder(tmp_path))
     kept = checker.read(tmp_path / "history.jsonl")
     assert checker.check(kept, ["mutual-exclusion"]).violated
     assert [one.process for one in kept.operations][:3] == [0, 1, 2]

@@ -63,16 +63,15 @@ def test_an_interrupted_suite_resumes_and_counts_once(tmp_path, monkeypatch):
 def test_the_stored_history_gives_the_same_headline(tmp_path):
     fencepost("suite", "bad.yaml")
     [finding] = storage.load(tmp_path / "store/findings")
-    assert fencepost("explain", f"store/findings/{finding.id}/history.jsonl").stdout.startswith(finding.headline)
+    told = json.loads(fencepost("explain", f"store/findings/{finding.id}/history.jsonl", "--json").stdout)
+    assert told["headline"] == finding.headline
 
 
 @pytest.mark.slow
 def test_a_shorter_example_does_not_replace_one_that_names_the_cause(tmp_path, monkeypatch):
-    real = explanation.explain_finding
+    real = explanation.of_entry
     for changes in ({"has_cause": True, "cited": [1, 2, 3], "headline": "cause"}, {"has_cause": False, "cited": [1]}):
-        monkeypatch.setattr(
-            explanation, "explain_finding", lambda *given, changes=changes: replace(real(*given), **changes)
-        )
+        monkeypatch.setattr(explanation, "of_entry", lambda *given, changes=changes: replace(real(*given), **changes))
         fencepost("suite", "bad.yaml")
     assert [finding.headline for finding in storage.load(tmp_path / "store/findings")] == ["cause"]
 

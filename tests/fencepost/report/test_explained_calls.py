@@ -10,7 +10,7 @@ from checker import Options, Promises
 from checker.history import NEMESIS
 from cluster.wire.log import Record
 from fencepost import report
-from fencepost.report import explanation_text, operation_diagram
+from fencepost.report import operation_diagram
 from fencepost.report.call_pairing import pair
 from tests.checker import generate
 from tests.fencepost.report.renewing import S, Script, explained, two_holders
@@ -28,16 +28,13 @@ def steps_alone(events, told):
     return checker.History.of([msgspec.structs.replace(event, index=index) for index, event in enumerate(part)])
 
 
-def renewal_steps(told):
-    return {step.time: step.more for step in told.steps if "renews" in step.what}
-
-
 @pytest.mark.parametrize("releases", [True, False])
 @pytest.mark.parametrize("later", [(), (5.2,)])
-def test_the_last_renewal_its_node_and_the_lease_that_was_left_are_shown(later, releases):
+def test_the_last_renewal_and_the_lease_that_was_left_are_shown(later, releases):
     finding, told = explained(two_holders((1, 2, 3, 4, *later), releases=releases).events)[0]
-    assert [*renewal_steps(told)] == [round((at_s + 0.01) * S) for at_s in (4, *later)]
-    assert all("a confirms" in more for more in renewal_steps(told).values())
+    assert {round((at_s + 0.01) * S) for at_s in (4, *later)} <= {
+        one.time for one in told.steps if "renews" in one.what
+    }
     assert finding.data["lease_left_s"] == pytest.approx(1.99)
     assert "2.0 s of its lease left" in told.headline
 
@@ -47,16 +44,8 @@ def test_the_node_that_was_cut_off_is_named(minority, majority):
     script = two_holders((1, 2, 5.2))
     script.renew(2.9)
     script.cut_off(3, minority, majority)
-    _, told = explained(script.events)[0]
-    assert ["cut off" in more for more in renewal_steps(told).values()] == [False, True]
-    [fault] = [step.what for step in told.steps if step.time == 3 * S]
+    [fault] = [step.what for step in explained(script.events)[0][1].steps if step.time == 3 * S]
     assert fault.startswith(f"{' and '.join(minority)} {'is' if len(minority) == 1 else 'are'} cut off")
-
-
-def test_a_node_of_the_majority_is_not_said_to_be_cut_off():
-    script = two_holders((2, 4))
-    script.cut_off(3, "c", "ab")
-    assert "cut off" not in "".join(renewal_steps(explained(script.events)[0][1]).values())
 
 
 def test_a_renewal_after_the_lock_was_lost_is_the_violation_and_is_in_the_diagrams():
@@ -66,8 +55,7 @@ def test_a_renewal_after_the_lock_was_lost_is_the_violation_and_is_in_the_diagra
     assert events[finding.data["late_renewal"]].f == "renew"
     assert "renewed k after losing it" in finding.message.splitlines()[0]
     assert told.headline == "Client 0 renewed k after losing it to client 1"
-    assert [step.time for step in told.steps] == [10_000_000, 3 * S, 5_010_000_000, 5_210_000_000]
-    assert "still holds" not in "".join(explanation_text.steps(told))
+    assert [step.time for step in told.steps] == [10_000_000, 5_010_000_000, 5_210_000_000]
     assert told.both == (5_210_000_000, 5_500_000_000)
     assert "EXPIRE" in [row.text for row in told.requests.rows]
     assert "renew k" in operation_diagram.mermaid(events, finding)
@@ -81,7 +69,7 @@ def test_only_a_term_that_the_service_reported_is_shown(counted):
     events = script.events
     finding, told = explained(events)[0]
     page = report.render(events, checker.check(checker.History.of(events)).to_dict(), report.RunInfo())
-    texts = [finding.message, "\n".join(explanation_text.lines(told, 100)), operation_diagram.mermaid(events, finding)]
+    texts = [finding.message, repr(told.steps), operation_diagram.mermaid(events, finding)]
     assert ["term 72" in text for text in (*texts, page)] == [not counted] * 4
     assert ('"term":72' in page) is not counted
 

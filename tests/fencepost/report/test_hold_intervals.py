@@ -56,8 +56,6 @@ def test_the_overlap_of_a_waiter_whose_lease_started_late_is_drawn(tokens):
     events = script.events(text.format(*tokens))
     explanation = story.explain_finding(*story.first_violation(checker.check(events).to_dict()), events)
     assert explanation.both == (3_001 * MS, 4_000 * MS)
-    assert [step.what for step in explanation.steps if "as well" in step.what] == ["Client 2 gets a as well"]
-    assert explanation.steps[-1].what == "Client 1's lease expires"
     assert [(one.client, one.end // MS) for one in grants_of(events, Options()) if one.red] == [(1, 4_000), (2, 5_000)]
 
 

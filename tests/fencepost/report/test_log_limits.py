@@ -98,18 +98,14 @@ def test_a_finished_run_keeps_the_edges_of_a_long_log_and_the_lines_around_its_v
     assert len(text) <= LIMIT
     assert [f"line {tick}\n" in text for tick in (0, 1000, 3500, 4999)] == [True, False, False, True]
     assert all(f"line {tick}\n" in text for tick in range(38 * 50, 44 * 50)) == judged
-    assert bool(node_logs.around(run, [42 * S], ())[0].entries) == judged
 
 
 def test_a_report_parses_a_bounded_part_of_a_long_log_and_finds_its_rare_line(tmp_path, monkeypatch):
     monkeypatch.setattr(node_logs, "PARSED_LINES_MAX", 50)
-    monkeypatch.setattr(node_logs, "BLOCK_BYTES", 100)
     monkeypatch.setattr(log_limits, "FILE_BYTES_MAX", 10 * LIMIT)
     parsed = []
     monkeypatch.setattr(log_lines, "readable", lambda line: parsed.append(line) or line)
-    flood = [(tick / 1000, f"appended {tick}") for tick in range(20_000)]
+    flood = [(tick / 1000, f"appended {bin(tick).translate({48: 'x', 49: 'y'})}") for tick in range(20_000)]
     logged(run := RunFolder(tmp_path), "a", sorted([*flood, (8.5, "lost my quorum")]))
-    assert node_logs.telling(run, [10 * S], 80) == ["8.500 s  a  lost my quorum"]
+    assert [line.quoted for line in node_logs.new_lines(run, 8 * S, 10 * S)] == ["8.500 s  a  lost my quorum"]
     assert len(parsed) < 300
-    [excerpt] = node_logs.around(run, [10 * S], ())
-    assert len(excerpt.entries) + excerpt.omitted == 4002

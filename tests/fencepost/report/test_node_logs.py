@@ -2,6 +2,10 @@
 
 import asyncio
 import json
+import random
+import string
+from itertools import product
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -14,7 +18,7 @@ from fencepost.findings import example
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.storage import page
 from fencepost.findings.violations import of_run
-from fencepost.report import explanation, log_lines, node_logs
+from fencepost.report import node_logs
 from fencepost.run_folder import RunFolder
 from fencepost.runs import log_stamps
 from fencepost.runs.results import analysis, bug_report
@@ -35,9 +39,13 @@ PYTHON = [
 JAVA = ["{}", "\tat java.base/sun.nio.ch.Net.poll(Native Method)", "\t... 3 more"]
 
 
-def shown(folder, faults=()):
-    [excerpt] = node_logs.around(folder, [10 * S, 15 * S], faults)
-    return excerpt
+def shown(folder, suspect=None):
+    """Return the lines of a violation at 15 s, whose lock was last right at 10 s."""
+    return node_logs.new_lines(folder, 10 * S, 15 * S, suspect)
+
+
+def texts(folder):
+    return [line.entry.text for line in shown(folder)]
 
 
 @pytest.fixture
@@ -94,46 +102,72 @@ def test_each_line_gets_the_time_at_which_it_was_complete(tmp_path, monkeypatch,
     assert "horse" not in RunFolder(tmp_path).timed_log("a").read_text()
 
 
-def test_only_the_period_is_shown_and_a_request_log_hides_no_rare_line(run):
+def test_only_new_kinds_up_to_the_violation_are_shown_once_and_the_latest_first(run):
     requests = [(9 + number / 100, f"GET /lock/{number} 200") for number in range(700)]
-    logged(run, "a", sorted([(1, "too early"), (12.5, "leads in term 6"), *requests, (30, "too late")]))
-    excerpt = shown(run)
-    texts = [entry.text for entry in excerpt.entries]
-    assert {"leads in term 6", "GET /lock/100 200", "GET /lock/600 200"} <= set(texts)
-    assert len(texts) + excerpt.omitted == 701
-    assert len(texts) == node_logs.ENTRIES_MAX
+    slow = [(at_s, f"fsync took {at_s} s") for at_s in (11, 13, 14, 16)]
+    logged(run, "a", sorted([(1, "too early"), (12.5, "leads in term 6"), *requests, *slow, (30, "too late")]))
+    logged(run, "b", [(12, "too early"), (14, "fsync took 2 s")])
+    assert [(line.entry.text, line.entry.count, line.others) for line in shown(run)] == [
+        ("leads in term 6", 1, ()),
+        ("fsync took 11 s", 4, ("b",)),
+    ]
+
+
+def test_random_words_are_parameters_but_states_and_errors_are_not(run):
+    draws = random.Random(0)
+    tokens = [f"invalid auth token: {''.join(draws.choices(string.ascii_letters, k=16))}" for _ in range(40)]
+    states = [f"became {state} in term 2" for state in ("follower", "candidate", "leader")]
+    errors = [json.dumps({"level": "warn", "msg": "apply failed", "error": why}) for why in ("no space", "bad lease")]
+    logged(run, "a", [(11, text) for text in (*states, *errors, *tokens)])
+    assert sorted(line.entry.count for line in shown(run)) == [1] * 5 + [40]
+
+
+@pytest.mark.parametrize("warning", ["[WRN] state is outdated", "W | failed to revoke", "E0101 no such lease"])
+def test_many_later_kinds_and_connection_errors_hide_no_warning(run, warning):
+    words = ["".join(pair) for pair in product("ghijklm", repeat=2)]
+    noise = [(12, text) for word in words for text in (f"start {word}", f"ERROR {word}: connection refused")]
+    logged(run, "a", [(11, warning), *noise])
+    assert (texts(run)[-1], len(texts(run))) == (warning, node_logs.LINES_MAX)
+
+
+def test_an_older_warning_is_shown_only_if_it_recurs(run):
+    logged(run, "a", [(1, "ERROR once"), (2, "ERROR disk 1 is full"), (12, "ERROR disk 2 is full")])
+    assert [line.quoted for line in shown(run)] == ["12.000 s  a  ERROR disk 2 is full"]
 
 
 @pytest.mark.parametrize(
-    ("trace", "error", "bug"),
-    [
-        (PYTHON, "BrokenPipeError: [Errno 32] Broken pipe", "KeyError: 'lease'"),
-        (JAVA, "java.net.ConnectException: Connection refused", "java.lang.NullPointerException"),
-        (["{}"], "dial tcp 10.0.0.2:2380: i/o timeout", "election timeout"),
-    ],
+    ("trace", "bug", "frame"), [(PYTHON, "KeyError: 'lease'", "server.py"), (JAVA, "java.lang.Error", "Net.poll")]
 )
-def test_connection_errors_are_set_aside_only_during_a_fault(run, trace, error, bug):
-    logged(
-        run, "a", [(at_s, line.format(text)) for at_s, text in ((9, error), (12, bug), (13, error)) for line in trace]
-    )
-    excerpt = shown(run, [(11 * S, 14 * S)])
-    assert [(entry.time, entry.text) for entry in excerpt.entries] == [(9 * S, error), (12 * S, bug)]
-    assert (excerpt.errors, [entry.time for entry in excerpt.examples]) == (1, [13 * S])
-    assert bool(excerpt.entries[1].trace) is (len(trace) > 1)
+def test_a_stack_trace_is_one_line_with_its_exception_and_frames(run, trace, bug, frame):
+    logged(run, "a", [(at_s, line.format(bug)) for at_s in (11, 12) for line in trace])
+    (line,) = shown(run)
+    assert (line.entry.text, line.entry.count, frame in line.quoted) == (bug, 2, True)
 
 
-def test_a_log_without_times_shows_its_end(run):
-    run.node_log("a").parent.mkdir(parents=True)
-    run.node_log("a").write_bytes(b"x" * 2_000_000 + b"\n" + b"".join(b"%d.000 \xff\n" % one for one in range(100)))
-    excerpt = shown(run)
-    assert (excerpt.timed, excerpt.entries[-1]) == (False, node_logs.Entry(None, "99.000 \ufffd"))
-    assert "99.000 \ufffd" in report.render(*events_and_results(run), report.RunInfo(folder=run))
+def test_a_client_s_lines_and_uncaught_exceptions_are_shown_from_its_start(run):
+    clients = SimpleNamespace()
+    run.timed_client_log("client-0").parent.mkdir()
+    (run.path / "clients/client-0.log").write_text("the heartbeat is off\n")
+    crash = "\n".join(["Exception in thread renewer:", *PYTHON[2:-1]]).format("KeyError: 7")
+    with log_stamps.following_clients(clients, run, lambda: 3 * S):
+        clients.on_output("client-1", f"{crash}\n".encode())
+    assert [(line.source, line.entry.time, line.entry.text) for line in shown(run)] == [
+        ("client-1", 3 * S, "Exception in thread renewer: KeyError: 7"),
+        ("client-0", 0, "the heartbeat is off"),
+    ]
 
 
-def test_the_start_up_log_is_not_shown_even_for_an_early_violation(run):
-    run.timed_log("a").parent.mkdir(parents=True)
-    run.timed_log("a").write_bytes(node_logs.stamped(b"leads", None))
-    assert [len(node_logs.around(run, [time], ())[0].entries) for time in (S, 10 * S)] == [0, 0]
+def test_a_long_line_is_whole_in_the_issue(run):
+    logged(run, "a", [(4, "ERROR " + "because " * 100 + "of the end")])
+    bug_report.write(run, *events_and_results(run)[::-1])
+    assert run.issue.read_text().count("of the end") == 1
+
+
+def test_a_log_without_times_and_the_start_up_log_give_no_line(run):
+    for file in (run.node_log("a"), run.timed_log("b")):
+        file.parent.mkdir(parents=True)
+        file.write_bytes(b"   12.000 \xff\n" if file.name == "node.log" else node_logs.stamped(b"leads", None))
+    assert node_logs.new_lines(run, 0, 15 * S) == []
 
 
 @pytest.mark.parametrize(("homes", "nodes"), [(["lock1", "n1"], ["lock1"]), (["n1", "n2"], ["n1", "n2"])])
@@ -165,20 +199,20 @@ def test_log_text_stays_text_in_the_report_the_issue_and_the_finding(run, tmp_pa
     best.write(kept)
     night = Finding.parse(best.describing(Finding(violation.signature, "", (), NIGHTS, Size(0, 0, 0))).to_dict())
     for text in (run.issue.read_text(), kept.issue.read_text(), page(night)):
-        *in_entry, line = [line for line in text.splitlines() if "alert" in line]
-        assert all("<" not in row and row.isprintable() for row in in_entry)
-        assert line.startswith("    ")
+        (line,) = [line for line in text.splitlines() if "alert" in line]
+        assert "<" not in line
         assert "4.020 s" in line
         assert line.isprintable()
     assert kept.timed_log("a").read_bytes() == run.timed_log("a").read_bytes()
 
 
 def test_a_finding_keeps_the_same_excerpt_of_a_long_log(run, tmp_path, monkeypatch):
-    monkeypatch.setattr(node_logs, "KEPT_BYTES_MAX", 100)
+    monkeypatch.setattr(node_logs, "KEPT_BYTES_MAX", 1000)
     logged(run, "a", [(at_s, f"line {at_s}") for at_s in range(100)])
     told, kept = explained(events_and_results(run)[0])[0][1], RunFolder(tmp_path / "finding")
     node_logs.copy(run, kept, told.moments)
-    assert explanation.with_logs(told, kept).logs == explanation.with_logs(told, run).logs
+    assert node_logs.new_lines(kept, S, 5 * S) == node_logs.new_lines(run, S, 5 * S)
+    assert "line 4" in kept.timed_log("a").read_text()
     assert "line 50" not in kept.timed_log("a").read_text()
 
 
@@ -208,42 +242,4 @@ async def test_runs_that_share_nodes_each_get_the_lines_of_their_own_time(tmp_pa
 )
 def test_a_structured_line_is_shown_by_its_level_and_message(run, line, text):
     logged(run, "a", [(10, line)])
-    assert [entry.text for entry in shown(run).entries] == [text]
-
-
-def test_a_rare_line_beats_many_kinds_of_routine_that_are_nearer(run):
-    routine = [(at_s, json.dumps({"msg": f"request {kind}"})) for at_s in range(30) for kind in "ghijklmnopqrstuvwxyz"]
-    logged(
-        run,
-        "a",
-        sorted(
-            [
-                *routine,
-                (12.5, '{"s":"I","msg":"Dropped an index"}'),
-                (12.6, "2026-01-01T00:00:12.600Z Election succeeded"),
-            ]
-        ),
-    )
-    logged(run, "b", routine)
-    [excerpt, _] = node_logs.around(run, [10 * S, 15 * S], ())
-    assert {"I  Dropped an index", "Election succeeded"} <= {log_lines.untimed(entry.text) for entry in excerpt.entries}
-    assert node_logs.telling(run, [10 * S, 15 * S], 80) == ["12.600 s  a  Election succeeded"]
-
-
-def test_a_repeated_traceback_is_told_by_its_exception_even_if_the_period_ends_within_one(run):
-    trace = "Traceback (most recent call last):", '  File "raft.py", line 7, in apply', "AssertionError"
-    logged(run, "n1", [(10 + turn / 30 + place / 100, text) for turn in range(61) for place, text in enumerate(trace)])
-    assert node_logs.telling(run, [10 * S], 80) == ["10.000 s  n1  AssertionError"]
-
-
-@pytest.mark.parametrize("loss", ["deregistering member: c", "Expiring session 0x1", "revoked lease 7"])
-def test_what_a_node_discarded_says_more_than_an_election(run, loss):
-    logged(run, "a", [(9.6, f"    2026-01-01T00:00:09.600Z [INFO] {loss}"), (10, "[WARN] starting election")])
-    assert node_logs.telling(run, [10 * S], 80) == [f"9.600 s  a  [INFO] {loss}"]
-
-
-def test_an_entry_quotes_no_line_that_is_merely_rare_or_that_follows_its_violation(run):
-    logged(run, "a", [(9, "listening on port 1"), (11, "ERROR rolled back")])
-    assert node_logs.telling(run, [10 * S], 80) == []
-    assert not any("ERROR" in line for line in node_logs.only_of(run, "a", [10 * S], 80))
-    assert len(node_logs.around(run, [10 * S], ())[0].entries) == 2
+    assert texts(run) == [text]

@@ -6,7 +6,9 @@ python -m tests.fencepost.report.wording    writes it again
 from pathlib import Path
 
 import checker
-from fencepost.report import explanation, explanation_text
+from fencepost.report import explanation, run_entries
+from fencepost.report.descriptions import Recorded
+from fencepost.report.history_view import HistoryView
 from tests.checker import script
 from tests.fencepost.violations import two_holders
 
@@ -30,9 +32,8 @@ def text():
     lines = []
     for title, (events, claim, promises) in EXAMPLES.items():
         options = checker.Options(promises=promises)
-        found = explanation.first_violation(checker.check(events, [claim], options).to_dict())
-        told = explanation_text.lines(explanation.explain_finding(*found, events, options), 100)
-        lines += [f"== {title}", *told, ""]
+        _, finding = explanation.worst_first(checker.check(events, [claim], options))[0]
+        lines += [f"== {title}", run_entries.entry_of(Recorded(finding, HistoryView.of(events, options))).text(), ""]
     return "\n".join(lines)
 
 

@@ -10,7 +10,7 @@ A statement of an unknown form fails, and so does an unknown row. These are not 
 import re
 
 from tests.fencepost.diagnosis.fact_check import calls, clusters, diagram, prose, requests, seen
-from tests.fencepost.diagnosis.fact_check.run import Run, quotes
+from tests.fencepost.diagnosis.fact_check.run import Run, quotes, value
 
 __all__ = ["Run", "check"]
 
@@ -36,9 +36,16 @@ def check(entry, run, title=None):
         reader.read(entry.get("when", ""))
     _where(entry.get("where", ()), run, reader)
     _logs(entry.get("logs", ()), run)
+    _marks(entry, run)
+    rows = []
     for row, text in entry.get("more", ()):
-        if row and row not in OF_OTHER_RUNS:
-            reader.read(text)
+        rows += [(row, [])] * bool(row)
+        rows[-1][1].append(text)
+    for row, texts in rows:
+        if row == "Stack":
+            _stack(texts, run)
+        elif row not in OF_OTHER_RUNS:
+            reader.read(texts[0])
     if entry.get("diagram"):
         diagram.check(entry["diagram"], run)
 
@@ -58,16 +65,51 @@ def _where(lines, run, reader):
 
 
 def _logs(lines, run):
-    """Check that each node logged these words at this time, and before the violation."""
+    """Check that each source logged these words at this time, before the violation, and at least so many lines."""
     times = []
     for line in lines:
-        found = re.fullmatch(r"([\d.]+) s  (\S+)  (.*)", line)
+        found = re.fullmatch(r"([\d.]+) s  (\S+)  (.*?)(?:  \((\d+) like it(?:, also on (.+))?\))?", line)
         assert found, line
-        time, node, text = found.groups()
+        time, source, text, count, others = found.groups()
         # A stack trace has the time of its first line.
-        logged = re.findall(r"(?m)^ *([\d.]+) (.*)", run.logs.get(node, ""))
-        original = " ".join(words for at, words in logged if 0 <= float(at) - float(time) < READ_LAG_S)
-        assert all(quotes(word, original.lower()) for word in re.findall(r"\w+", text.lower())), line
+        at_once = (words for at, words in _logged(run, source) if 0 <= at - float(time) < READ_LAG_S)
+        original = " ".join(at_once).lower()
+        assert all(quotes(word, original) for word in re.findall(r"\w+", text.lower())), line
         assert float(time) <= run.shown_s + READ_LAG_S, f"after the violation: {line}"
+        alike = [_alike(text, float(time), one, run) for one in (source, *(others.split(", ") if others else ()))]
+        assert all(alike[1:]), line
+        assert count is None or 1 < int(count) <= sum(alike), line
         times.append(float(time))
-    assert times == sorted(times)
+    assert times == sorted(times, reverse=True)
+
+
+def _logged(run, source):
+    return [(float(at), words) for at, words in re.findall(r"(?m)^ *([\d.]+) (.*)", run.logs.get(source, ""))]
+
+
+def _alike(text, since_s, source, run):
+    """Return how many lines a source logged, from a time up to the violation, that share a word with a text."""
+    words = set(re.findall(r"[a-z]{2,}", text.lower()))
+    lines = (line.lower() for at, line in _logged(run, source) if since_s <= at <= run.shown_s + READ_LAG_S)
+    return sum(not words or any(word in line for word in words) for line in lines)
+
+
+def _stack(lines, run):
+    """Check that a cited call of this client hung with these frames, in this order."""
+    client, noun = re.fullmatch(r"client (\d+)'s (.+) hung, innermost line first:", lines[0]).groups()
+    said = [re.match(r"(\S+):(\d+) in ([^:]+)", line).groups() for line in lines[1:]]
+
+    def has(stack):
+        frames = iter(stack)
+        return all(
+            any(one.endswith(file) and [int(line), name] == rest for one, *rest in frames) for file, line, name in said
+        )
+
+    assert said
+    assert any(has(value(run.last(call)).get("stack", ())) for call in run.made(noun, client, run.cited)), lines
+
+
+def _marks(entry, run):
+    """Check the calls that an entry marks as wrong, and its clients."""
+    assert not run.cited or set(entry.get("wrong", ())) <= set(run.cited)
+    assert set(entry.get("clients", ())) <= set(map(run.client, run.cited))

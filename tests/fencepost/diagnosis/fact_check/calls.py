@@ -5,6 +5,7 @@ import re
 
 from tests.fencepost.diagnosis.fact_check.prose import that
 from tests.fencepost.diagnosis.fact_check.run import lasts, quotes, seconds, value
+from tests.fencepost.diagnosis.fact_check.seen import RESULTS
 
 #: The checker shortens a lease by the error that it allows a clock.
 CLOCK_ERROR = 0.02
@@ -13,7 +14,8 @@ _KINDS = (
     "two holders|too many holders|writer not alone|stale token|stuck lock|no recovery|late recovery|timeout ignored"
     "|unexpected exception|unnoticed loss|wrong answer|crashed process|lost (?:grant|release|renewal|lock)"
     "|lease did not end|lease ended early|partial outage|replicas diverged|served without a majority|token went back"
-    "|no leader|node did not rejoin|clients not served|stalled service"
+    "|no leader|node did not rejoin|clients not served|stalled service|unexpected result|success without a majority"
+    "|nodes disagree|waiter overtaken|logged error"
 )
 
 
@@ -27,12 +29,12 @@ def _grants_of(run, caller):
 def _overlap(run, rival, holders, left):
     def was_held(caller, second):
         grants = set(_grants_of(run, caller)) & set(run.holding(None, run.end_s(second))) - {second}
-        return any(not left or _has_left(run, grant, run.end_s(second), left) for grant in grants)
+        return any(not left or has_left(run, grant, run.end_s(second), left) for grant in grants)
 
     return any(all(was_held(one, second) for one in holders.split(" and ")) for second in _grants_of(run, rival))
 
 
-def _has_left(run, grant, time_s, left):
+def has_left(run, grant, time_s, left):
     """Return whether that much of a lease was left. It began during the grant's call, or during a renewal."""
     left_s = 0 if "under" in left else float(left.split()[0]) / (1000 if "ms" in left else 1)
     for call in (grant, *run.uses(grant, "renew")):
@@ -189,6 +191,23 @@ def _is_last_word(run, call):
     return not any(call < grant and run.end_s(grant) < run.shown_s for grant in run.grants())
 
 
+def _outlived(run, client, lease, length):
+    """Return whether the lock was refused this long after a grant, with no grant or renewal in between."""
+    later = [call for call in run.ends if run.events[call]["key"] == run.key]
+    for grant in (one for one in run.grants(client) if lasts(lease, run.lease_s(one))):
+        changed = min((call for call in later if call > grant and run.is_ok(call)), default=math.inf)
+        refusals = (call for call in later if grant < call < changed and run.last(call)["type"] != "ok")
+        if any(lasts(length, run.end_s(call) - run.end_s(grant)) for call in refusals):
+            return True
+    return False
+
+
+def _ended_with(run, client, noun, result):
+    kind, error = next(ending for start, ending in RESULTS.items() if re.match(start, result))
+    calls = (call for call in run.made(noun, client, run.cited[-1:]) if re.fullmatch(kind, run.last(call)["type"]))
+    return [call for call in calls if error is None or re.fullmatch(error, run.error(call))]
+
+
 CLAUSES = {
     f"(?:{_KINDS})(?=:)": lambda _: True,
     r"key '(\S+)'": lambda run, key: key == run.key,
@@ -252,9 +271,7 @@ CLAUSES = {
     "a lock had been granted since the last fault": lambda run: run.calls(
         "acquire", "ok", run.earlier_faults[-1]["index"], run.shown
     ),
-    "{client}'s lock could still not be taken {time} after its grant": lambda run, client, length: any(
-        lasts(length, run.shown_s - run.end_s(one)) and _is_last_word(run, one) for one in run.grants(client)
-    ),
+    "{client}'s lease of {time} had not ended {time} after its grant": _outlived,
     "no acquire succeeded after {client}'s {call} was cancelled": lambda run, *name: any(
         _is_last_word(run, call) for call in _was_cancelled(run, *name)
     ),
@@ -277,6 +294,10 @@ CLAUSES = {
     "an acquire with a time limit of {time}": that(lambda run, call, limit: lasts(limit, _wait_s(run, call))),
     "an acquire without a time limit": that(lambda run, call: _wait_s(run, call) < 0),
     r"(?:the step (\S+)|step \d+) expects [\w-]+(?: within \S+s)?": _step,
+    '{client}\'s {call} ended with "(.+?)"(?=, after the lock|$)': _ended_with,
+    "after the lock had been granted to {client}": that(
+        lambda run, call, other: any(run.last(grant)["index"] < call for grant in run.grants(other))
+    ),
     "(?:that )?took {time}": that(lambda run, call, length: lasts(length, run.took_s(call))),
     "raised after {time}$": that(
         lambda run, call, length: _raised(run, call, "raised") and lasts(length, run.took_s(call))

@@ -1,11 +1,22 @@
 """The clauses about nodes, faults and elections."""
 
+import math
 import re
 from itertools import pairwise
 
-from tests.fencepost.diagnosis.fact_check.calls import losses
+from tests.fencepost.diagnosis.fact_check.calls import has_left, losses
 from tests.fencepost.diagnosis.fact_check.prose import that
-from tests.fencepost.diagnosis.fact_check.run import FAULTS, MONITOR_LAG_S, RESTARTS, lasts, quotes, seconds, value
+from tests.fencepost.diagnosis.fact_check.run import (
+    FAULTS,
+    MONITOR_LAG_S,
+    RESTARTS,
+    SIZE,
+    has_size,
+    lasts,
+    quotes,
+    seconds,
+    value,
+)
 
 _KINDS = {
     "killed, losing unsynced data": "disk-lose-unsynced",
@@ -173,6 +184,20 @@ def _others_refused(run, nodes):
     return run.nodes_in(nodes) <= {one.get("node") for one in refusals if one["key"] == run.key}
 
 
+def _granted_beside(run, rival, holder):
+    """Return whether the lock was refused after a rival's grant, before the first holder's release had ended."""
+    refusals = [
+        one
+        for one in run.events
+        if "held" in (one.get("error"), value(one).get("answer")) and one.get("key") == run.key
+    ]
+    for grant, second in losses(run, holder):
+        released_s = min(map(run.end_s, run.uses(grant, "release")), default=math.inf)
+        if second in run.grants(rival) and any(run.end_s(second) < seconds(one) < released_s for one in refusals):
+            return True
+    return False
+
+
 def _missed(run, node, noun):
     writes = _all_grants(run) if noun == "grant" else _confirmed(run, None, noun)
     own = (fault for fault in run.earlier_faults if node is None or node in run.targets(fault))
@@ -190,6 +215,9 @@ def _another_lease_ended(run):
 
 
 def _only_clocks(run):
+    if run.error(run.cited[-1]) == "held":  # a lease that did not end
+        faults = [fault for fault in run.earlier_faults if fault["f"] != "client-kill"]
+        return [(fault["f"], run.detail(fault).get("jump", 0) < 0) for fault in faults] == [("clock", True)]
     during = (run.active(run.end_s(grant), run.end_s(answer)) for grant, answer in losses(run))
     return any({fault["f"] for fault in faults} - {"client-kill"} == {"clock"} for faults in during)
 
@@ -239,6 +267,7 @@ CLAUSES = {
     f"(?:links of )?{{nodes}} (?:was|were) ({'|'.join(_KINDS)})": _hit,
     "{nodes} (?:was|were) hit by the fault ([a-z-]+)": _hit,
     r"\((\w+)\)": that(lambda run, fault, change: run.detail(fault).get("change") == change),
+    rf"\({SIZE}\)": that(has_size),
     "a partition separated {nodes} (from) {nodes}": _cut,
     r"the leader changed more often than allowed: (\d+) times, with a limit of (\d+)": lambda run, count, limit: (
         int(limit) < int(count) < len(run.leaders())
@@ -285,6 +314,9 @@ CLAUSES = {
     r"(the limit is \S+ s)": _is_verdict,
     "service resumed for {client} only {time} after healing": _resumed,
     # Answers
+    "the first holder had (.+?) of its lease left": lambda run, left: any(
+        has_left(run, grant, run.end_s(answer), left) for grant, answer in losses(run) if answer in run.cited
+    ),
     "{server} confirmed the lock to {client}, and(?: the cluster)?": _granted,
     "{server} confirmed {client}'s release, and(?: the cluster)?": lambda run, node, client: _confirmed(
         run, node, "release", client
@@ -310,6 +342,15 @@ CLAUSES = {
     "{node} (?:answered|confirmed) {client}'s {call} while it was cut off": _answered_alone,
     "{node} answered from its own state, although it could reach no majority": _answered_alone,
     "{node} confirmed the {call} while it could reach (?:no other node|only {nodes})": _reached_only,
+    "{client}'s {call} reported success while {node} was cut off": lambda run, client, noun, node: _while_alone(
+        run, node, _confirmed(run, node, noun, client)
+    ),
+    "either {node} confirmed it alone, or the client took an error for a success; no reply was recorded": (
+        lambda run, node: any(
+            not run.reply(one) for call in _answered_alone(run, node) for one in run.during(call)[-1:] or [None]
+        )
+    ),
+    "the lock was granted to {client} although the cluster still had {client}'s grant": _granted_beside,
     "{node} had missed the {call}, and its older state prevailed after its return": _missed,
     "returned after the {call}": lambda run, noun: _missed(run, None, noun),
     "{node}(, after its restart,)? answered as if {client}'s {call} had not happened": _contradicted,

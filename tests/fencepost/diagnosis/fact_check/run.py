@@ -24,6 +24,8 @@ FAULTS = {
     "duplicate": "duplicat",
     **{kind: kind for kind in ("pause", "stop", "clock", "delay", "reset", "flapping", "throttle", "reorder")},
 }
+#: What stands in brackets after a fault, such as "delay 50 to 200 ms, share 0.2".
+SIZE = r"((?:(?:, )?(?:jump|strobe|delay|rate|share|largest|slow|age|bits|cpu|memory|port) -?\d[^,)]*)+)"
 
 
 class Run:
@@ -231,6 +233,21 @@ def is_at(time_s, event):
 def reached(fault):
     cuts = value(fault).get("detail", {}).get("cuts", ())
     return {*value(fault).get("targets", ()), *(node for link in cuts for node in link)}
+
+
+def has_size(run, fault, text):
+    """Return whether each setting in a text is that of a fault."""
+    for name, amount in (part.split(" ", 1) for part in text.split(", ")):
+        recorded = run.detail(fault).get(name, run.detail(fault).get(f"{name}_ms"))
+        numbers = {
+            float(one) * (1e9 if amount.endswith(" s") else 1) for one in re.findall(r"-?[\d.]+(?:e\+\d+)?", amount)
+        }
+        wanted = set(recorded) if isinstance(recorded, list) else {recorded}
+        if None in wanted or len(numbers) != len(wanted):
+            return False
+        if not all(math.isclose(*pair, rel_tol=1e-5) for pair in zip(sorted(numbers), sorted(wanted), strict=True)):
+            return False
+    return True
 
 
 def label(message):

@@ -9,6 +9,8 @@ from tests.fencepost.diagnosis.fact_check.run import (
     FUNCTIONS,
     MONITOR_LAG_S,
     ROUNDING_S,
+    SIZE,
+    has_size,
     is_at,
     label,
     reached,
@@ -61,6 +63,8 @@ def _step(time, text, support, run):
         _requests(text, requests, int(text.split()[1]), run, each=len(requests))
     elif text.startswith("until "):
         _outage(time, text, indexes, run)
+    elif readers := re.fullmatch(r"(\d+) clients? acquired it in shared mode, and did not release it: (.+)", text):
+        _readers(time, int(readers[1]), readers[2], indexes, run)
     elif events[0]["f"] == "witness":
         _witness(time, text, events, run)
     elif indexes[0] in run.ends:
@@ -111,6 +115,15 @@ def _calls(time, text, calls, run):
     assert all(is_at(start, run.events[first]) for start in re.findall(r"called at (\S+) s", result))
 
 
+def _readers(time, count, clients, grants, run):
+    listed = list(map(int, clients.split(", ")))
+    assert (count, listed) == (len(listed), sorted(set(map(run.client, grants))))
+    assert all(
+        (run.asked(one, "shared") and one in run.holding(None, time - ROUNDING_S)) or is_at(time, run.last(one))
+        for one in grants
+    )
+
+
 def _witness(time, text, events, run):
     assert is_at(time, events[0])
     _repeats(text, events)
@@ -154,6 +167,7 @@ def fault_line(time, text, event, run):
     if value(event)["action"] == "inject":
         kind = event["f"].removeprefix("client-")
         assert re.search(FAULTS.get(kind, kind), text)
+        assert all(has_size(run, event, size) for size in re.findall(rf"\({SIZE}\)", text))
         assert seconds(event) - ROUNDING_S < time < seconds(run.stage(event, "injected")) + ROUNDING_S
     else:
         assert re.search("ends|restarted|right time|no longer", text)
