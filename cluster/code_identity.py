@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import subprocess
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Literal, Protocol, runtime_checkable
@@ -17,9 +17,11 @@ Kind = Literal["package", "folder", "wheel", "sdist", "program", "image", "file"
 _IGNORED_NAMES = frozenset({".git", ".hg", ".svn", ".tox", ".nox", "__pycache__", "node_modules", "index.sqlite"})
 _IGNORED_SUFFIXES = (".egg-info", ".pyc", ".log")
 #: A directory with one of these is an environment, a cache or Fencepost's own output, not source code.
-_OUTPUT_MARKERS = frozenset(
-    {"pyvenv.cfg", "conda-meta", "CACHEDIR.TAG", "harness.log", "finding.json", "journal.jsonl"}
-)
+_GENERATED_MARKERS = ("pyvenv.cfg", "conda-meta", "harness.log", "finding.json", "journal.jsonl")
+_OUTPUT_MARKERS = frozenset({*_GENERATED_MARKERS, "CACHEDIR.TAG"})
+
+#: Replaces `git` in a process that has only a copy of another machine's working tree.
+ask_git: Callable[..., str] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +165,11 @@ def source_files(folder: Path) -> Iterator[Path]:
         yield from (path for path in paths if os.access(path, os.R_OK) and path.is_file())
 
 
+def is_generated(folder: Path) -> bool:
+    """Return whether a directory is a Python environment or Fencepost's own output."""
+    return any(os.path.exists(folder / marker) for marker in _GENERATED_MARKERS)
+
+
 def _is_source(name: str) -> bool:
     return name not in _IGNORED_NAMES and not name.endswith(_IGNORED_SUFFIXES)
 
@@ -188,6 +195,8 @@ def git(folder: Path, *arguments: str) -> str:
     """Return the output of a read-only Git command, or "" if it fails or there is no repository."""
     if repository_of(folder) is None:
         return ""
+    if ask_git is not None:
+        return ask_git(folder, *arguments)
     # Git hooks set these for their own repository, which need not be this one.
     inherited = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE")
     variables = {name: value for name, value in os.environ.items() if name not in inherited}

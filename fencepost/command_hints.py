@@ -15,6 +15,9 @@ CALLED = "FENCEPOST_CALLED"
 #: What `python -m fencepost` runs.
 MODULE = Path(__file__).with_name("__main__.py")
 
+#: How the user started Fencepost, in a process that works for one on another machine.
+started_as: Sequence[str] | None = None
+
 
 def command(arguments: Sequence[str]) -> str:
     """Return a quoted shell command.
@@ -22,7 +25,7 @@ def command(arguments: Sequence[str]) -> str:
     The program is `fencepost` if PATH resolves that to this program. Otherwise it is written as it was started, such as
     .venv/bin/fencepost or python -m fencepost.
     """
-    return " ".join(map(quoted, [*_program(), *arguments]))
+    return " ".join(map(quoted, [*program(), *arguments]))
 
 
 def in_store(arguments: Sequence[str], store: Path) -> str:
@@ -37,7 +40,10 @@ def is_command() -> bool:
     return (started.name == NAME and started.is_file()) or started == MODULE
 
 
-def _program() -> Sequence[str]:
+def program() -> Sequence[str]:
+    """Return the words that start Fencepost in the user's shell."""
+    if started_as is not None:
+        return started_as
     started = Path(sys.argv[0])
     if started == MODULE:
         return sys.executable, "-m", NAME

@@ -6,7 +6,8 @@
 
 Submitted functions must be importable by the workers, and pure, because work that is lost with its worker is repeated.
 Dask repeats it automatically; a broken local pool (`LOST`) must be opened again. Either way each future has one result.
-`open` checks that the workers have the same build of Fencepost.
+`open` refuses a cluster whose workers have another build of Fencepost, and one that joins later gets no work. Work that
+needs the user's files goes through `fencepost.remote`.
 """
 
 from __future__ import annotations
@@ -14,17 +15,22 @@ from __future__ import annotations
 import contextlib
 import importlib
 import logging
+import pickle
 import signal
+import sys
+import threading
 import time
-from collections.abc import Callable
-from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, ProcessPoolExecutor
+from collections.abc import Callable, Collection
+from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, InvalidStateError, ProcessPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from multiprocessing import active_children, get_context
 from typing import Any, Protocol
 
 from checker.parallel import end_with_parent, usable_cpus
 from cluster import own_version
 from cluster.optional_dependencies import install_command
+from fencepost.terminal_escaping import escape_controls
 
 #: Raised by a future whose worker or pool was lost. The work can be submitted to a new pool.
 LOST: tuple[type[BaseException], ...] = (BrokenExecutor, CancelledError)
@@ -129,25 +135,16 @@ class Dask:
             ) from None
         try:
             client.wait_for_workers(1, timeout=CONNECT_S)
-            self._compare(client.run(own_version.version, on_error="return"))
         except TimeoutError:
             client.close()
             raise EngineError(
                 f"the Dask scheduler at {self.address} has no workers: start some with `dask worker {self.address}`"
             ) from None
-        except EngineError:
-            client.close()
-            raise
-        return DaskPool(client)
-
-    @staticmethod
-    def _compare(versions: dict[str, str | BaseException]) -> None:
-        here = own_version.version()
-        for worker, version in sorted(versions.items()):
-            if isinstance(version, BaseException):
-                raise EngineError(f"the Dask worker {worker} has no fencepost, or an older one; install {here} there")
-            if version != here:
-                raise EngineError(f"the Dask worker {worker} has fencepost {version}; this machine has {here}")
+        pool = DaskPool(client)
+        if problems := pool.count():
+            pool.shutdown()
+            raise EngineError(problems[0])
+        return pool
 
     def width(self, pool: Executor) -> int:
         assert isinstance(pool, DaskPool)
@@ -159,52 +156,132 @@ def _first_line(problem: BaseException | None) -> str:
 
 
 class DaskPool(Executor):
-    """Wraps Dask's executor: closes the client on shutdown, and raises WorkerCrashError for a KilledWorker."""
+    """Runs work only on the workers that have this build of Fencepost, also if they join later. It is thread-safe.
+
+    It closes the client on shutdown, and raises WorkerCrashError for a KilledWorker.
+    """
 
     def __init__(self, client: Any) -> None:
         self.client = client
-        self._executor = client.get_executor(pure=False)
-        self.latest_threads, self._counted_at = 1, -WIDTH_S
-        self.threads()
-        self._deserted = False
+        #: The threads of each worker that has the right Fencepost, and the problem of each other one, as last counted.
+        self.workers: dict[str, int] = {}
+        self.refused: dict[str, str] = {}
+        #: Whether there was no such worker when one was last required.
+        self.is_deserted = False
+        self._counted_at = -WIDTH_S
+        self._counting = threading.Lock()
 
-    def require_worker(self) -> None:
-        """Raise EngineError if there is no worker. Only the first such call waits for one to restart."""
-        if not self._deserted:
-            with contextlib.suppress(TimeoutError):
-                self.client.wait_for_workers(1, timeout=CONNECT_S)
-        self._deserted = not self.client.nthreads()
-        if self._deserted:
-            raise EngineError("the Dask scheduler has no workers left")
+    @staticmethod
+    def warn(text: str) -> None:
+        print(escape_controls(f"warning: {text}"), file=sys.stderr)
+
+    def count(self) -> list[str]:
+        """Update `workers` and `refused`, and return the problems of the workers that are new among those."""
+        with self._counting:
+            alive = self.client.nthreads() if self.client.status == "running" else {}
+            new = [address for address in alive if address not in self.workers and address not in self.refused]
+            versions = self.client.run(own_version.version, workers=new, on_error="return") if new else {}
+            # A worker that has just left raises OSError.
+            problems = {
+                one: _objection(one, found) for one, found in versions.items() if not isinstance(found, OSError)
+            }
+            fit = self.workers.keys() | {address for address, problem in problems.items() if not problem}
+            self.workers = {address: threads for address, threads in alive.items() if address in fit}
+            self.refused = {one: why for one, why in (self.refused | problems).items() if why and one in alive}
+            self._counted_at = time.monotonic()
+        return sorted(filter(None, problems.values()))
 
     def threads(self) -> int:
         if time.monotonic() - self._counted_at >= WIDTH_S:
-            self.latest_threads = max(1, sum(self.client.nthreads().values()))
-            self._counted_at = time.monotonic()
+            with contextlib.suppress(OSError):  # the tasks report a lost scheduler
+                for problem in self.count():
+                    self.warn(f"{problem}; it gets no work")
         return self.latest_threads
 
+    @property
+    def latest_threads(self) -> int:
+        return max(1, sum(self.workers.values()))
+
+    def require_worker(self) -> None:
+        """Raise EngineError if no worker has the right Fencepost. Only the first such call waits for one to restart."""
+        deadline_s = time.monotonic() + (0 if self.is_deserted else CONNECT_S)
+        self.threads()
+        while not self.workers and time.monotonic() < deadline_s:
+            time.sleep(WIDTH_S)
+            self.threads()
+        self.is_deserted = not self.workers
+        if self.is_deserted:
+            raise EngineError("; ".join(["the Dask scheduler has no usable workers left", *self.refused.values()]))
+
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-        ours: Future[Any] = Future()
-        theirs: Future[Any] = self._executor.submit(fn, *args, **kwargs)
-        ours.add_done_callback(lambda _: theirs.cancel())
-        theirs.add_done_callback(lambda _: _copy_outcome(theirs, ours))
+        return self.submit_avoiding((), partial(fn, *args, **kwargs))
+
+    def submit_avoiding(self, avoided: Collection[str], fn: Callable[..., Any], /, *args: Any) -> Future[Any]:
+        """Submit work that must not run on the workers at these addresses."""
+        checked = _Call(_run_if_fit, own_version.version(), avoided, pickle.dumps(partial(fn, *args)))
+        self._start(ours := Future[Any](), pickle.dumps(checked), avoided)
         return ours
 
+    def _start(self, ours: Future[Any], call: bytes, avoided: Collection[str]) -> None:
+        # As bytes, a task needs no Fencepost on the scheduler, and merely fails on a worker with another release. With
+        # a strict choice of workers, it would wait for ever once those have left.
+        wanted = [address for address in self.workers if address not in avoided] or None
+        theirs = self.client.submit(pickle.loads, call, pure=False, workers=wanted, allow_other_workers=bool(wanted))
+        ours.add_done_callback(lambda _: theirs.cancel() if ours.cancelled() else None)
+        theirs.add_done_callback(lambda _: self._finish(theirs, ours, call, avoided))
+
+    def _finish(self, theirs: Any, ours: Future[Any], call: bytes, avoided: Collection[str]) -> None:
+        """Pass on the outcome of a task, or submit it again if its worker was unfit."""
+        if ours.done() or theirs.status == "cancelled":
+            ours.cancel()
+            return
+        with contextlib.suppress(InvalidStateError):  # it has just been cancelled
+            try:
+                if type(problem := theirs.exception()).__name__ == "KilledWorker":
+                    raise WorkerCrashError(_first_line(problem))
+                if problem is not None and not isinstance(problem, AttributeError | ImportError):  # of another release
+                    raise problem
+                if problem is None and (outcome := theirs.result()) is not None:
+                    ours.set_result(_unwrapped(outcome))
+                    return
+                self.require_worker()
+                self._start(ours, call, avoided)
+            except Exception as failure:
+                ours.set_exception(failure)
+
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        self._executor.shutdown(wait=wait and not cancel_futures)
         self.client.close()
 
 
-def _copy_outcome(theirs: Future[Any], ours: Future[Any]) -> None:
-    if theirs.cancelled():
-        ours.cancel()
-        return
-    if not ours.set_running_or_notify_cancel():
-        return
-    problem = theirs.exception()
-    if type(problem).__name__ == "KilledWorker":
-        ours.set_exception(WorkerCrashError(_first_line(problem)))
-    elif problem is not None:
-        ours.set_exception(problem)
-    else:
-        ours.set_result(theirs.result())
+def _objection(worker: str, version: str | BaseException) -> str | None:
+    here = own_version.version()
+    if isinstance(version, BaseException):
+        return f"the Dask worker {worker} has no fencepost, or an older one; install {here} there"
+    return None if version == here else f"the Dask worker {worker} has fencepost {version}; this machine has {here}"
+
+
+class _Call:
+    """Calls a function when it is unpickled."""
+
+    def __init__(self, function: Callable[..., object], *arguments: object) -> None:
+        self._call = function, arguments
+
+    def __reduce__(self) -> tuple[Callable[..., object], tuple[object, ...]]:
+        return self._call
+
+
+def _run_if_fit(version: str, avoided: Collection[str], work: bytes) -> bytes | None:
+    """Do pickled work on a Dask worker, and return its pickled result and exception; None if the worker is unfit."""
+    if own_version.version() != version or importlib.import_module("distributed").get_worker().address in avoided:
+        return None
+    try:
+        return pickle.dumps((pickle.loads(work)(), None))
+    except Exception as problem:
+        return pickle.dumps((None, problem))
+
+
+def _unwrapped(outcome: bytes) -> Any:
+    result, problem = pickle.loads(outcome)
+    if problem is not None:
+        raise problem
+    return result

@@ -86,6 +86,7 @@ DEPENDENTS = {
     "fencepost/locktest/planning/": ("cluster-cases",),
     "fencepost/maintenance/": ("places",),
     "fencepost/pytest_plugin.py": ("adapters",),
+    "fencepost/remote/": ("cluster-cases",),
     "fencepost/report/": ("recordings",),
     "fencepost/templates/": ("checker",),
     "fencepost/templates/new/": ("adapters",),

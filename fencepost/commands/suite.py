@@ -14,11 +14,14 @@ from rich.console import Console
 from cluster.quantities import parse_duration_ns
 from fencepost.commands.app import (
     EPILOG,
+    ImpliedPlaceOption,
     JsonOption,
     NetworkOption,
+    OnHostsOption,
     QuietOption,
     StoreOption,
     VerboseOption,
+    expect_implied_place,
     expect_outside_audits,
     expect_writable,
     make_console,
@@ -67,6 +70,8 @@ def suite(
         str, typer.Option(metavar="I/N", help="Run only the I-th of N parts, to split a suite across machines.")
     ] = "1/1",
     network: NetworkOption = None,
+    hosts: OnHostsOption = None,
+    place: ImpliedPlaceOption = None,
     seed: Annotated[
         int | None, typer.Option(min=0, help="Seed for the suite's random choices. Default: the date.")
     ] = None,
@@ -122,6 +127,7 @@ def suite(
     reports.withdraw()
     for path in filter(None, (junit, summary, markdown, metrics, html)):
         expect_writable(path)
+    expect_implied_place(place, hosts)
     conditions = parse_fail_on(fail_on, (ANY, NEW, SAFETY))
     cluster = None if engine is None else engine_named(engine, jobs)
     progress = make_console(as_json, quiet=quiet, verbose=verbose)
@@ -131,7 +137,7 @@ def suite(
     where = findings or folder / "findings"
     interrupted = Journal.resume(folder, name) if resume else None
     drawn = _seed(seed, interrupted)
-    planned = suites.collect(scenarios, drawn, network=network)
+    planned = suites.collect(scenarios, drawn, network=network, hosts=hosts)
     if newest:
         planned = latest_releases.with_newest(
             planned, lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)

@@ -40,6 +40,7 @@ from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.running import case_directories, fixed_addresses, kept_data
 from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Context, Strategy
+from fencepost.remote.sessions import Workers
 from fencepost.replays.reduction.stored import BUDGET_S, applies_to
 from fencepost.report.bug_entry import WIDTH
 from fencepost.runs import event_loop, host_turn, userns_fork
@@ -52,7 +53,7 @@ from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import disk_space, layout
 from fencepost.terminal_escaping import indented
-from fencepost.worker_pools import DaskPool
+from fencepost.worker_pools import DaskPool, EngineError
 
 #: A case has about 50 open files and sockets.
 OPEN_FILES = 16_384
@@ -92,10 +93,11 @@ def run(
     def work() -> tuple[LockTestResult, Outcome]:
         try:
             interrupted = _prepare(subject.base, console, turn)
+            workers = None if dask is None else Workers(dask, subject.base)
             folder = layout.create(store, subject.base.name)
-        except (venvs.InstallError, layout.StoreError) as problem:
+        except (venvs.InstallError, layout.StoreError, EngineError) as problem:
             raise UserError(str(problem)) from problem
-        context = Context(folder, time.monotonic(), jobs, dask)
+        context = Context(folder, time.monotonic(), jobs, workers)
         checkpoints = Checkpoints(scenario, folder, file_bugs)
         strategy = strategy_type(subject, context)
         test = _Test(strategy, context, tolerance or Tolerance(), checkpoints, exit_first=exit_first)

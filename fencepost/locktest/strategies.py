@@ -27,10 +27,10 @@ from fencepost.locktest.running import case_directories
 from fencepost.locktest.running.activity import CountingExecutor
 from fencepost.locktest.running.case_executor import shared_scenario, started
 from fencepost.locktest.sequences import shrinking
+from fencepost.remote.sessions import Workers
 from fencepost.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario
-from fencepost.worker_pools import DaskPool
 
 #: Of a time limit, this much is kept for stopping the servers and writing the reports.
 ENDING_S = 8
@@ -43,7 +43,7 @@ class Context:
     folder: RunFolder
     began_s: float
     jobs: int | None = None
-    dask: DaskPool | None = None
+    dask: Workers | None = None
 
     def agenda(self, subject: LockUnderTest) -> Agenda:
         return Agenda(deadline_s=self.began_s + subject.spec.limit_s - ENDING_S)
@@ -51,7 +51,7 @@ class Context:
     def executor(self, subject: LockUnderTest, server: Service) -> CountingExecutor:
         case_directories.record_subject(subject.base, self.folder, server)
         executor = CountingExecutor(subject, self.folder, server, self.jobs)
-        executor.load.dask = self.dask
+        executor.load.dask = self.dask and self.dask.pool
         return executor
 
 

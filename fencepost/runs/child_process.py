@@ -1,4 +1,4 @@
-"""The entry point of a process that works on a scenario for a parent: a Dask worker, or a test of a cluster.
+"""The entry point of a process that works on a scenario for a parent, such as a test of a cluster.
 
 The parent starts `COMMAND` in a new session, so that a terminal's signals reach only the parent, and writes `request`
 to its standard input. The child then finds the user's modules as the parent did.
@@ -23,10 +23,15 @@ def request(scenario: Scenario, work: Callable[[Scenario], object]) -> bytes:
     return pickle.dumps((scenario, work))
 
 
-def _main() -> None:
-    scenario, work = pickle.load(sys.stdin.buffer)
+def find_modules(scenario: Scenario) -> None:
+    """Extend the import path as loading the scenario did in another process."""
     registry.extend_import_path(*([scenario.path.parent] if scenario.path else []), Path.cwd())
     adapters.add_system_folder(scenario.library, scenario.path)
+
+
+def _main() -> None:
+    scenario, work = pickle.load(sys.stdin.buffer)
+    find_modules(scenario)
     work(scenario)
 
 

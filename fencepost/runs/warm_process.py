@@ -30,10 +30,10 @@ from fencepost.scenario import Scenario, adapters
 
 
 class WarmProcess:
-    """Forks children that call `work`, a module's function, with a socket to this process. They run in `directory`."""
+    """Forks children that call `work`, a module's function, with a socket to this process."""
 
-    def __init__(self, work: Callable[[socket.socket], object], directory: Path | None = None) -> None:
-        self._work, self._directory = work, directory
+    def __init__(self, work: Callable[[socket.socket], object]) -> None:
+        self._work = work
         self._server: tuple[asyncio.subprocess.Process, socket.socket] | None = None
         self._starting = asyncio.Lock()
 
@@ -72,7 +72,6 @@ class WarmProcess:
                         stdout=subprocess.DEVNULL,
                         stderr=errors,
                         pass_fds=(theirs.fileno(),),
-                        cwd=self._directory,
                         start_new_session=True,
                     )
                 assert process.stdin is not None

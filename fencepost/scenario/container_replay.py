@@ -23,7 +23,7 @@ from fencepost.scenario.syntax import yaml_parsing
 #: A variable that Compose expands, or passes on because `environment` gives it no value.
 _VARIABLE = re.compile(r"""(?m)\$\{?([A-Za-z_]\w*)|^\s*(?:- *["']?([A-Z_][A-Z0-9_]*)["']?|([A-Z_][A-Z0-9_]*):)\s*$""")
 #: These describe the machine, not the project.
-_OF_THE_MACHINE = ("HOME", "PWD", "PATH", "USER", "UID", "GID", "HOSTNAME", "TMPDIR")
+OF_THE_MACHINE = ("HOME", "PWD", "PATH", "USER", "UID", "GID", "HOSTNAME", "TMPDIR")
 
 
 def _texts(deployment: Deployment) -> list[str]:
@@ -39,7 +39,7 @@ def _texts(deployment: Deployment) -> list[str]:
 def set_variables(deployment: Deployment) -> set[str]:
     """Return the names of the environment's variables that the deployment uses."""
     found = _VARIABLE.findall("\n".join(_texts(deployment)).replace("$$", ""))
-    return {"COMPOSE_PROFILES", *map("".join, found)}.intersection(os.environ).difference(_OF_THE_MACHINE)
+    return {"COMPOSE_PROFILES", *map("".join, found)}.intersection(os.environ).difference(OF_THE_MACHINE)
 
 
 def with_variables(deployment: Deployment, resolved: dict[str, Any] | None = None) -> Deployment:

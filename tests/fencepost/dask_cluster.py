@@ -18,13 +18,13 @@ from tests.patience import PATIENCE_S
 
 
 @contextmanager
-def process(*arguments: str, packages: Path | None = None) -> Iterator[subprocess.Popen[bytes]]:
+def process(*arguments: str, packages: Path | None = None, **variables: str) -> Iterator[subprocess.Popen[bytes]]:
     """`python -m ARGUMENTS`, killed at the end if it still runs. `packages`: where it finds all but the standard
     library."""
     path = os.pathsep.join(filter(None, sys.path)) if packages is None else str(packages)
     with subprocess.Popen(
         [sys.executable, *([] if packages is None else ["-S", "-P"]), "-m", *arguments],
-        env={**os.environ, "PYTHONPATH": path},
+        env={**os.environ, "PYTHONPATH": path, **variables},
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
     ) as running:
@@ -41,7 +41,7 @@ def scheduler(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     told = tmp_path / "scheduler.json"
     with process(
         "distributed.cli.dask_scheduler", "--host", "127.0.0.1", "--port", "0", "--no-dashboard",
-        "--scheduler-file", str(told),
+        "--dashboard-address", "127.0.0.1:0", "--scheduler-file", str(told),
     ) as running:  # fmt: skip
         deadline = time.monotonic() + PATIENCE_S
         while not (told.exists() and told.stat().st_size):
@@ -57,17 +57,18 @@ def worker(
     address = scheduler.replace(worker_pools.DASK, "tcp://")
     return process(
         "distributed.cli.dask_worker", address, "--host", "127.0.0.1", "--nthreads", "1", "--no-nanny",
-        "--no-dashboard", "--local-directory", str(folder), packages=packages,
+        "--no-dashboard", "--dashboard-address", "127.0.0.1:0", "--local-directory", str(folder),
+        packages=packages, FENCEPOST_CACHE=str(folder),
     )  # fmt: skip
 
 
 def await_workers(scheduler: str, count: int) -> None:
-    with worker_pools.named(scheduler).open() as pool:
-        pool.client.wait_for_workers(count, timeout=PATIENCE_S)
+    from distributed import Client
+
+    with Client(scheduler.replace(worker_pools.DASK, "tcp://"), set_as_default=False) as client:
+        client.wait_for_workers(count, timeout=2 * PATIENCE_S)
 
 
-async def count_up(channel) -> None:
-    """Serve a session that has state: answer each number with the process ID and the sum so far."""
-    total = 0
-    while (number := await channel.receive()) is not None:
-        await channel.send((os.getpid(), total := total + number))
+def has_file(folder: Path, name: str) -> bool:
+    """Whether a task of the worker in `folder` has a file of this name."""
+    return any(name in files for _, _, files in os.walk(folder / "projects"))

@@ -33,6 +33,11 @@ def _wanted(system: System) -> tuple[str | None, str]:
     return (version, image_build.DEBIAN) if ":" in version else (image(system), version)
 
 
+def named_by(system: System) -> str | None:
+    """Return the custom image that the scenario or the system names, if any."""
+    return _wanted(system)[0]
+
+
 def ensure(client: docker.DockerClient, system: System, say: Callable[[str], object]) -> str:
     """Build or pull the image if it is missing, and return its name. Raises PlaceError."""
     named, release = _wanted(system)

@@ -5,86 +5,76 @@ Each case's directory comes back as soon as it ends. So a lost task costs one ru
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
-import tempfile
 from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from cluster.errors import PlaceError
-from fencepost.dask_sessions import Channel, session
 from fencepost.locktest.clusters import worker
+from fencepost.remote.sessions import SILENCE_S_MAX, Workers
+from fencepost.remote.task import Link
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance.tested_code import fingerprint
+from fencepost.runs import event_loop
 from fencepost.scenario import Scenario
-from fencepost.worker_pools import DaskPool, EngineError
+from fencepost.worker_pools import EngineError
 
 logger = logging.getLogger(__name__)
 
 
 @contextlib.asynccontextmanager
-async def started(pool: DaskPool, test: RunFolder, base: Scenario, log: Path) -> AsyncIterator[worker.Ask]:
-    """Start a worker for `test` on Dask; see `worker.Source`. Raises PlaceError, also if its code is different."""
+async def started(workers: Workers, test: RunFolder, base: Scenario, log: Path) -> AsyncIterator[worker.Ask]:
+    """Start a worker for `test` on Dask; see `worker.Source`. Raises PlaceError."""
 
     async def ask(*request: object) -> Any:
         folders = [one.path for one in request if isinstance(one, RunFolder)]
         await channel.send((request, test.read_files(*folders)))
         try:
-            failure, answer, files = await channel.receive()
+            failure, answer = await channel.receive()
         except EngineError as problem:
             raise PlaceError(f"a batch was lost on Dask: {problem}") from None
-        test.write_files(files)
         if failure is not None:
-            raise PlaceError(f"on the Dask worker {address}: {failure}")
+            raise PlaceError(channel.explained(f"on the Dask worker {channel.address}: {failure}"))
         return answer
 
     try:
-        async with session(pool, partial(_serve, base, Path.cwd(), test.path, log)) as (address, channel):
-            logger.info("%s runs on the Dask worker %s", log.parent.relative_to(test.path), address)
+        # Without a limit, two tests might each hold the threads that the other waits for.
+        async with workers.session(partial(_serve, base, log), test.path, wait_s=SILENCE_S_MAX) as channel:
+            logger.info("%s runs on the Dask worker %s", log.parent.relative_to(test.path), channel.address)
             try:
-                theirs = await ask("prepare", RunFolder(log.with_name("worker")))
-                if differing := sorted({name for name, _ in theirs ^ fingerprint(test)}):
-                    raise PlaceError(f"the Dask worker {address} differs from this machine in {', '.join(differing)}")
+                await ask("prepare")
                 yield ask
             finally:
                 await channel.send(None)
                 with contextlib.suppress(EngineError):
-                    while reply := await channel.receive():  # the logs, and the history of an interrupted case
-                        test.write_files(reply[-1])
+                    while await channel.receive():  # until the logs, and the history of an interrupted case
+                        pass
     except EngineError as problem:
-        raise PlaceError(f"a batch was lost on Dask: {problem}") from None
+        raise PlaceError(f"a batch could not run on Dask: {problem}") from None
 
 
-async def _serve(base: Scenario, directory: Path, test: Path, log: Path, channel: Channel) -> None:
-    """Pass requests on to a local worker, with a scratch directory in the place of `test`."""
-    known: set[str] = set()
+def _serve(base: Scenario, log: Path, link: Link) -> None:
+    """Pass requests on to a local worker."""
 
-    def here(path: Path) -> Path:
-        (moved := scratch.path / path.relative_to(test)).mkdir(parents=True, exist_ok=True)
-        return moved
-
-    async def reply(failure: str | None, result: object, *folders: Path) -> None:
-        files = scratch.read_files(*folders, without=lambda name: name in known or "/data/" in name)
-        await channel.send((failure and failure.replace(str(scratch.path), str(test)), result, files))
-        known.update(files)
-
-    async def answer(request: tuple[object, ...], files: dict[str, bytes]) -> None:
-        scratch.write_files(files)
-        known.update(files)
-        moved = [RunFolder(here(one.path)) if isinstance(one, RunFolder) else one for one in request]
-        finished = [one.path for one in moved if isinstance(one, RunFolder) and request[0] == "record"]
+    async def answer(ask: worker.Ask, request: tuple[object, ...], files: dict[str, bytes]) -> None:
+        folders = [one.path for one in request if isinstance(one, RunFolder)]
+        for folder in folders:
+            folder.mkdir(parents=True, exist_ok=True)
+        RunFolder(link.store).write_files(files)
+        link.outbox.skip(map(Path, files))
+        finished = folders if request[0] == "record" else []
         try:
-            await reply(None, await ask(*moved), *finished)
+            link.send((None, await ask(*request)), finished)
         except PlaceError as problem:
-            await reply(str(problem), None, *finished)
+            link.send((str(problem), None), finished)
 
-    with tempfile.TemporaryDirectory(prefix="fencepost-", ignore_cleanup_errors=True) as name:
-        scratch = RunFolder(Path(name))
-        async with (
-            worker.forks(directory if directory.is_dir() else None) as source,  # noqa: ASYNC240
-            source(base, here(log.parent) / log.name) as ask,
-        ):
-            await worker.answer_each(channel.receive, answer)
-        await reply(None, None, scratch.path)
+    async def serve() -> None:
+        async with worker.forks() as source, source(base, log) as ask:
+            await worker.answer_each(partial(asyncio.to_thread, link.receive), partial(answer, ask))
+
+    log.parent.mkdir(parents=True, exist_ok=True)
+    event_loop.run(serve())
+    link.send(None, [link.store])

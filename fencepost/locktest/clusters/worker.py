@@ -28,13 +28,11 @@ from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
 from cluster.redaction import redact
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
-from fencepost.locktest.running import case_directories
 from fencepost.locktest.running.case_executor import Ending
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, phases, userns_fork
 from fencepost.runs.early_end import REASON, EarlyEnd, StoppedEarly
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.provenance.tested_code import fingerprint
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, ready_budget_s
@@ -97,9 +95,9 @@ async def started(base: Scenario, log: Path) -> AsyncIterator[Worker]:
 
 
 @contextlib.asynccontextmanager
-async def forks(directory: Path | None = None) -> AsyncIterator[Source]:
+async def forks() -> AsyncIterator[Source]:
     """Yield a source of workers on this machine. They are forks of one process, which starts with the first."""
-    async with contextlib.aclosing(WarmProcess(_main, directory)) as warm:
+    async with contextlib.aclosing(WarmProcess(_main)) as warm:
         yield partial(_forked, warm)
 
 
@@ -143,11 +141,9 @@ class _Cluster:
         self.service: Service | None = None
         self.launcher: Launcher | None = None
 
-    async def prepare(self, folder: RunFolder) -> set[tuple[str, str]]:
-        """Install what another machine's test needs here, and return the fingerprint of this machine's copy."""
+    async def prepare(self) -> None:
+        """Build or install what another machine's test needs here."""
         container_fields.prepare(self._base, logger.info)
-        case_directories.record_subject(self._base, folder, Service(self._base, folder))
-        return fingerprint(folder)
 
     async def start(self, scenario: Scenario, folder: RunFolder, forks: bool, cover: bool) -> None:
         self.service = Service(_patient(scenario), folder)

@@ -147,12 +147,9 @@ def _withheld(run: RunFolder) -> list[str]:
     return list(map(str, names)) if isinstance(names, list) else []
 
 
-def fingerprint(run: RunFolder) -> Iterator[tuple[str, str]]:
-    """Yield each service's COMPARED settings. An image that Compose builds has another ID on every machine."""
-    if (file := stored_compose_file(run)).exists():
-        for name, service in yaml.safe_load(file.read_bytes())["services"].items():
-            settings = service | {IMAGE_ID: None} if "build" in service else service
-            yield from ((f"{name}.{key}", value) for key, value in _flattened(settings))
+def compared_settings(service: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return the name and value of each of a resolved service's COMPARED settings."""
+    return list(_flattened(service))
 
 
 def settings(run: RunFolder) -> list[tuple[str, str, str]]:

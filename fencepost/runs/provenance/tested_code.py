@@ -264,14 +264,6 @@ def _settings(run: RunFolder) -> dict[str, object]:
     return settings
 
 
-def fingerprint(folder: RunFolder) -> set[tuple[str, str]]:
-    """Return the names and values that must be equal on all machines that share a test."""
-    parts = (one for one in folder.components() if one.kind != "image" and (one.kind != "server" or one.sha256))
-    # A published package has a different wheel for each platform.
-    code = {(one.name, one.label if one.kind == "package" else str(one.code_sha256 or one.sha256)) for one in parts}
-    return code | set(containers.fingerprint(folder))
-
-
 def lacking(scenario: Scenario) -> tuple[str, ...]:
     """Return a warning if the scenario runs stored code from which files with secrets were left out."""
     earlier = adapters.replayed_directory(scenario)

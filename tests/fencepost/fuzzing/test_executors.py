@@ -15,12 +15,11 @@ from pathlib import Path
 
 import pytest
 
-from fencepost import dask_sessions, worker_pools
 from fencepost import scenario as scenarios
+from fencepost import worker_pools
 from fencepost.exits import Exit
 from fencepost.fuzzing.simulated import fuzz
 from fencepost.fuzzing.simulated.fuzz import JobResult, Tally
-from fencepost.runs import event_loop
 from tests.fencepost import dask_cluster
 from tests.fencepost.dask_cluster import worker
 from tests.fencepost.typed import fencepost
@@ -137,26 +136,3 @@ def test_what_is_no_engine_is_refused(text: str) -> None:
 def test_a_number_of_processes_is_no_matter_of_a_scheduler() -> None:
     with pytest.raises(worker_pools.EngineError, match="--jobs does not apply to a Dask cluster"):
         worker_pools.named("dask://host:1", 3)
-
-
-@pytest.mark.slow
-def test_a_session_whose_worker_dies_fails_and_is_not_resumed_without_its_state(scheduler: str, tmp_path: Path) -> None:
-    async def converse(pool: worker_pools.DaskPool) -> None:
-        async with dask_sessions.session(pool, dask_cluster.count_up) as (lost, channel):
-            for expected in (2, 4):
-                await channel.send(2)
-                pid, total = await channel.receive()
-                assert total == expected
-            os.kill(pid, signal.SIGKILL)
-            for _ in range(2):
-                await channel.send(2)
-                with pytest.raises(worker_pools.EngineError):
-                    await channel.receive()
-        async with dask_sessions.session(pool, dask_cluster.count_up) as (other, channel):
-            await channel.send(None)
-            assert (await channel.receive(), other != lost) == (None, True)
-
-    with worker(scheduler, tmp_path / "a"), worker(scheduler, tmp_path / "b"):
-        dask_cluster.await_workers(scheduler, 2)
-        with worker_pools.named(scheduler).open() as pool:
-            event_loop.run(converse(pool))

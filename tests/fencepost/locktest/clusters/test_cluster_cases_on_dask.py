@@ -27,12 +27,9 @@ def project(tmp_path):
 
 
 @pytest.fixture
-def workers(scheduler, tmp_path, monkeypatch):
-    (scratch := tmp_path / "scratch").mkdir()
+def workers(scheduler, tmp_path):
     with contextlib.ExitStack() as stack:
-        with monkeypatch.context() as patched:
-            patched.setenv("TMPDIR", str(scratch))
-            started = [stack.enter_context(dask_cluster.worker(scheduler, tmp_path / name)) for name in "ab"]
+        started = [stack.enter_context(dask_cluster.worker(scheduler, tmp_path / name)) for name in "ab"]
         dask_cluster.await_workers(scheduler, len(started))
         yield started
 
@@ -64,7 +61,11 @@ def test_two_workers_give_the_entries_of_a_local_test(project, scheduler, worker
 
 def test_a_batch_that_is_lost_for_good_leaves_the_test_incomplete(project, scheduler, workers, tmp_path):
     test = begin(project, "there", "-kcluster.no-fault", f"--engine={scheduler}")
-    until(lambda: any(tmp_path.glob("scratch/*/cases/*/run.json")), "a worker has the case", 4 * PATIENCE_S)
+    until(
+        lambda: any(dask_cluster.has_file(tmp_path / name, "run.json") for name in "ab"),
+        "a worker has the case",
+        4 * PATIENCE_S,
+    )
     for one in workers:
         one.kill()
     code, result = result_of(test)

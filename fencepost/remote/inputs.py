@@ -1,0 +1,203 @@
+"""Lists the files and variables of this machine that a scenario's run reads."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import re
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import workloads
+from cluster import code_identity, registry, systems
+from cluster.pip_requirements import is_folder, split_extras
+from fencepost.runs.provenance import source_files
+from fencepost.scenario import Scenario, adapters, container_fields, container_replay
+
+#: The shipped scenarios and adapters, which every worker has.
+SHIPPED = Path(workloads.__file__).resolve().parent
+#: A directory that holds more is not one project, such as a home directory. Only the files that are named go along.
+NEARBY_FILES_MAX, NEARBY_BYTES_MAX = 5000, 20_000_000
+#: A larger file is no source code, and is not searched for the names of others.
+TEXT_BYTES_MAX = 1_000_000
+
+#: A mount of one of these, by its absolute path, means that of whichever machine runs the containers.
+_OF_THE_MACHINE = re.compile(r"/(dev|etc|lib\w*|proc|run|sys|usr|var/run)(/|$)")
+_RELATIVE_PATH = re.compile(r"(?<![\w./~-])[\w.][\w./-]{0,200}")
+_VARIABLE = re.compile(r"""["'${]([A-Z][A-Z0-9_]+)\b""")
+
+
+class Input(NamedTuple):
+    """A file or directory that a run needs, and its files. These are listed only when they are asked for."""
+
+    path: Path
+    files: Iterable[Path]
+
+
+def required(scenario: Scenario) -> Iterator[Input]:
+    """Yield what the scenario, its adapter and its Compose project name. Raises PlaceError, OSError."""
+    tls = scenario.tls
+    named = [scenario.path, scenario.hosts, scenario.auth.password_file, *((tls.ca, tls.cert, tls.key) if tls else ())]
+    paths = [*map(Path, filter(None, named)), *_sources(scenario), *_artefacts(scenario), *_compose_files(scenario)]
+    if (run := adapters.replayed_directory(scenario)) is not None:
+        paths += [run.versions, run.requirements, run.code]
+    # The adapter knows only its real path, but the scenario's may lead through links.
+    beside = Path() if scenario.path is None else scenario.path.parent
+    routes = (Input(folder / Path(scenario.library or "").parent, ()) for folder in (beside, Path()))
+    plain = (Input(path, code_identity.source_files(path) if path.is_dir() else [path]) for path in paths)
+    yield from (
+        one for one in (*routes, *plain, *_of_containers(scenario)) if one.path.exists() and not is_shipped(one.path)
+    )
+
+
+def optional(scenario: Scenario) -> Iterator[Path]:
+    """Yield the files that code may open without naming them to Fencepost: those that it mentions, and those nearby."""
+    code = [file for file in (*_sources(scenario), *_compose_files(scenario)) if not is_shipped(file)]
+    for file in code:
+        yield from _mentioned(file, file.parent)
+        yield from _mentioned(file, Path.cwd())
+    yield from (file.with_name(".env") for file in _compose_files(scenario) if file.with_name(".env").is_file())
+    if scenario.deployment is not None and Path(".env").is_file():
+        yield Path(".env")
+    if scenario.on_hosts and scenario.hosts is not None:
+        yield from _mentioned(Path(scenario.hosts), Path(scenario.hosts).parent)
+    adapter = adapters.for_scenario(scenario)
+    for folder in dict.fromkeys([*([adapter.root] if adapter else []), *import_path(scenario)]):
+        yield from () if is_shipped(folder) else _nearby(folder)
+
+
+def variables(scenario: Scenario) -> set[str]:
+    """Return the names of the environment's variables that the scenario's code or containers may read."""
+    names = {name for file in _sources(scenario) if not is_shipped(file) for name in _VARIABLE.findall(_text(file))}
+    # A path, such as that in JAVA_HOME, is about this machine.
+    own = {name for name in names.intersection(os.environ) if not os.environ[name].startswith("/")}
+    of_containers = set() if scenario.deployment is None else container_replay.set_variables(scenario.deployment)
+    return own.difference(container_replay.OF_THE_MACHINE) | of_containers
+
+
+def import_path(scenario: Scenario) -> list[Path]:
+    """Return the directories of the user's own system and place modules, unless those are installed packages."""
+    homes = (
+        registry.home(name.partition(":")[0]) for name in (scenario.system, scenario.place) if registry.is_own(name)
+    )
+    return [home for home in homes if home is not None and not home.name.endswith("-packages")]
+
+
+def is_shipped(path: Path) -> bool:
+    return path.resolve().is_relative_to(SHIPPED)
+
+
+def _sources(scenario: Scenario) -> list[Path]:
+    """Return the files of the adapter and of the user's system and place modules."""
+    found: list[Path] = []
+    if (adapter := adapters.for_scenario(scenario)) is not None and adapter.program is not None:
+        found += [*adapter.program.sources(), *filter(Path.is_file, adapter.program.named_files())]
+    elif adapter is not None:
+        found += source_files.of_module(adapter.file, adapter.root)
+    for name in filter(registry.is_own, (scenario.system, scenario.place)):
+        module = name.partition(":")[0]
+        if (home := registry.home(module)) in import_path(scenario):
+            assert home is not None
+            files = (
+                home.joinpath(*module.split(".")).with_suffix(".py"),
+                home.joinpath(*module.split("."), "__init__.py"),
+            )
+            found += (one for file in files if file.is_file() for one in source_files.of_module(file, home))
+    return found
+
+
+def _artefacts(scenario: Scenario) -> Iterator[Path]:
+    """Yield the local packages and the server programs that are part of the project."""
+    yield from (Path(split_extras(one)[0]) for one in adapters.packages(scenario) if is_folder(one))
+    yield from (Path(one) for one in (scenario.subject, scenario.server_version) if one and "/" in one)
+    if scenario.place == "local" and registry.is_own(scenario.system):
+        program = Path(getattr(systems.create(scenario.system), "program", ""))
+        homes = Path.cwd(), *import_path(scenario)
+        if program.is_file() and any(map(program.absolute().is_relative_to, homes)):
+            yield program
+
+
+def _compose_files(scenario: Scenario) -> list[Path]:
+    """Return the Compose files, with those that they include or extend."""
+    if scenario.deployment is None or not scenario.deployment.files:
+        return []
+    from cluster.places.docker.compose import project  # the Docker SDK is slow to import
+
+    files = list(map(Path, project.with_override(scenario.deployment.files)))
+    for file in files:
+        files += (one for one in _mentioned(file, file.parent) if one.suffix in (".yaml", ".yml") and one not in files)
+    return files
+
+
+def _of_containers(scenario: Scenario) -> Iterator[Input]:
+    """Yield the build contexts, mounts, configs and secrets of the Compose project."""
+    deployment = container_fields.for_scenario(scenario)
+    if deployment is None or not deployment.files:
+        return
+    from cluster.places.docker.compose import project  # the Docker SDK is slow to import
+
+    loaded, written = project.load(deployment, reuse=True), "".join(map(_text, _compose_files(scenario)))
+    sources = [one.get("file") for kind in ("configs", "secrets") for one in (loaded.get(kind) or {}).values() if one]
+    for service in loaded["services"].values():
+        sources += [mount["source"] for mount in service["volumes"] if mount["type"] == "bind"]
+        yield from _of_build(service["build"]) if "build" in service else ()
+    for source in filter(None, sources):
+        if not (_OF_THE_MACHINE.match(source) and source in written):
+            yield Input(_path(source), _below(_path(source)))
+
+
+def _of_build(build: dict[str, Any]) -> Iterator[Input]:
+    contexts = build["context"], *build.get("additional_contexts", {}).values()
+    dockerfile = _path(build["context"]) / build.get("dockerfile", "Dockerfile")
+    own_rules = Path(f"{dockerfile}.dockerignore")
+    yield from (Input(file, [file]) for file in (dockerfile, own_rules))
+    for context in map(_path, filter(os.path.isabs, contexts)):  # the others are URLs and images
+        rules = own_rules if own_rules.is_file() else context / ".dockerignore"
+        yield Input(rules, [rules])
+        yield Input(context, _in_context(context, rules))
+
+
+def _in_context(context: Path, rules: Path) -> Iterator[Path]:
+    from docker.utils.build import PatternMatcher
+
+    lines = (line.strip() for line in _text(rules).splitlines())
+    ignored = PatternMatcher([line for line in lines if line and not line.startswith("#")])
+    return (path for path in _below(context) if not ignored.matches(path.relative_to(context)))
+
+
+def _below(top: Path) -> Iterator[Path]:
+    """Yield a path and all that is below it, except for Git's data, Python environments and Fencepost's own output."""
+    yield top
+    for parent, folders, files in os.walk(top):
+        folders[:] = [name for name in folders if name != ".git" and not code_identity.is_generated(Path(parent, name))]
+        yield from (Path(parent, name) for name in (*folders, *files))
+
+
+def _nearby(folder: Path) -> list[Path]:
+    """Return the visible files in a directory that Git does not ignore; none if they are too many."""
+    listed = code_identity.git(folder, "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
+    known = {folder / name for name in listed if name}
+    files = (file for file in code_identity.source_files(folder) if file in known or not known)
+    visible = (file for file in files if not any(part.startswith(".") for part in file.relative_to(folder).parts))
+    found = list(itertools.islice(visible, NEARBY_FILES_MAX + 1))
+    fits = len(found) <= NEARBY_FILES_MAX and sum(file.stat().st_size for file in found) <= NEARBY_BYTES_MAX
+    return found if fits else []
+
+
+def _mentioned(file: Path, folder: Path) -> list[Path]:
+    """Return the files whose paths, relative to `folder`, appear in a file's text."""
+    words = (word for word in sorted(set(_RELATIVE_PATH.findall(_text(file)))) if "." in word or "/" in word)
+    return [Path(os.path.normpath(folder / word)) for word in words if os.path.isfile(folder / word)]
+
+
+def _text(file: Path) -> str:
+    with contextlib.suppress(OSError):
+        if file.stat().st_size <= TEXT_BYTES_MAX:
+            return file.read_bytes().replace(b"\0", b"").decode("utf-8-sig", "replace")  # Windows tools write UTF-16
+    return ""
+
+
+def _path(resolved: str) -> Path:
+    return Path(resolved.replace("$$", "$"))
