@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from checker.verdict import COVERAGE
 from cluster.plurals import counted
+from fencepost.evidence import ruled_out
 from fencepost.exits import Exit
 from fencepost.locktest import seeded_runs
 from fencepost.locktest.cases import combined_cases
@@ -25,6 +26,7 @@ from nemesis.kinds import MESSAGE_FAULTS
 
 #: The first part of the names of the cases that aim at a waiter's requests after it has woken up.
 _WOKEN = "wake"
+_ONCE = f"once each, {ruled_out(1)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +53,7 @@ class ChangedCall:
         if not test.passed:
             return f"{verdict}: the cases of {self.name} gave no verdict"
         passed = counted(sum(case.state is State.HELD for case in test.cases), "case")
-        return f"{verdict}: fixed: the targeted {self.request} is gone, and {passed} passed instead"
+        return f"{verdict}: fixed: the targeted {self.request} is gone, and {passed} passed instead, {_ONCE}"
 
 
 def call_of(case: Scenario) -> ChangedCall | None:

@@ -11,6 +11,8 @@ A bug showed in some of its chances, and has then stayed away for a number of cl
 4. Clean runs before a failure were misses. So are those on code that has shown the bug.
 5. A suite asks about a race again after each failure, and every answer can be wrong. The question after the n-th
    failure gets 1 / n^2 of the risk, so the total stays bounded however long the race is left unfixed.
+6. All that assumes an unchanged rate. A change may only have made the bug rarer, so a fix is stated with the rates
+   that its clean runs rule out by themselves.
 """
 
 from __future__ import annotations
@@ -33,6 +35,12 @@ class Risk(Enum):
     CAUSE = 0.01
     #: A question that every suite run asks again.
     NIGHTLY = 0.001
+
+
+def ruled_out(clean: int) -> str:
+    """Return in words which rates would give so many clean runs in at most one attempt of twenty."""
+    percent = 100 * (1 - Risk.ONCE.value ** (1 / clean))
+    return f"which rules out a rate above {math.ceil(round(percent, 6))}%"
 
 
 @dataclass(frozen=True, slots=True)

@@ -75,7 +75,8 @@ def replay(
         evidence=evidence,
         risk=risk,
     )
-    if not done.stopped and changed_calls.request_is_gone(done.outcomes) and (call := changed_calls.call_of(scenario)):
+    is_aimless = not (done.stopped or done.withdrawn) and changed_calls.request_is_gone(done.outcomes)
+    if is_aimless and (call := changed_calls.call_of(scenario)):
         display.say(call.announcement())
         test, outcome = locktest.run(call.test(), store, display.console)
         trial = replays.judge(outcome, Reproduces())

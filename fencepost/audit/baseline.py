@@ -16,7 +16,7 @@ from fencepost.audit.fault_table import FaultTable
 from fencepost.exits import UserError
 from fencepost.findings import storage
 from fencepost.locktest.results import result as lock_test
-from fencepost.replays import edits
+from fencepost.replays import edits, promise_changes
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
@@ -94,7 +94,7 @@ def _expects_violation(run: index.Run) -> bool:
 
 def _earlier(name: str, sentence: str, scenario: str, run: RunFolder) -> EarlierBug:
     source, _, content = build_digests(run.components())
-    return EarlierBug(name, sentence, scenario, content, source=source)
+    return EarlierBug(name, sentence, scenario, content, source=source, promises=promise_changes.recorded(run))
 
 
 def _reports_of(run: index.Run) -> Iterator[Report]:

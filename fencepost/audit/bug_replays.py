@@ -51,6 +51,7 @@ class BugReplays:
         try:
             story = read(report.file)
             wanted = replays.wanted(story, report.entry)
+            wanted = wanted and replace(wanted, promises=bug.promises)
             evidence = replace(reports.evidence(story, wanted or Reproduces()), clean=0)
             # The next audit has only the file. If this replay has never failed, that must say so.
             story = replace(story, reproduces=wanted and wanted.with_rate(evidence.failures, max(1, evidence.chances)))
@@ -91,9 +92,8 @@ class BugReplays:
     def _replay(self, bug: EarlierBug, story: Scenario, followed: edits.Followed, times: int | None) -> EarlierBug:
         if self.interrupted:
             raise UserError("the audit was interrupted")
-        withdrawn = structs.replace(bug, reason=f"no longer checked: {followed.edit}", withdrawn=True)
         if (scenario := followed.scenario) is None:
-            return withdrawn
+            return _withdrawn(bug, followed.edit)
         self.console.print(tables.row("replaying", bug.sentence), soft_wrap=True)
         began_s = time.monotonic()
         replay = run_or_test.replay(scenario, self.out / audit_folder.RUNS, times=times)
@@ -104,12 +104,12 @@ class BugReplays:
         self.entries += (entry_of(Path(bug.story), outcome, each_s) for outcome in failed)
         if replay.signal or replay.stopped:
             self._interrupt()
-        if replay.seen and not replay.conclusion and (known := story.reproduces) is not None:
+        if replay.seen and not (replay.conclusion or followed.edit) and (known := story.reproduces) is not None:
             rate = known.with_rate(known.seen + replay.seen, known.runs + replay.seen + replay.clean)
             repro_file.write(self.out / bug.story, replace(story, reproduces=rate))
         fate, reason = self._fate(bug, replay)
-        if followed.edit and fate is not Fate.REPRODUCED:
-            return withdrawn
+        if (edit := followed.edit or replay.withdrawn) and fate is not Fate.REPRODUCED:
+            return _withdrawn(bug, edit)
         return structs.replace(bug, fate=fate, reason=reason)
 
     def _interrupt(self) -> None:
@@ -125,7 +125,7 @@ class BugReplays:
         return max(named or alike, key=lambda scenario: finding_replays.likeness(story, scenario))
 
     def _fate(self, bug: EarlierBug, replay: replays.Replay) -> tuple[Fate, str]:
-        _verdict, _, reason = replay.describe().partition(": ")
+        reason = replay.proof
         components = replay.outcomes[-1].folder.components()
         if replay.seen and not replay.conclusion:  # cases that replace the bug's own can fail for any reason
             return Fate.REPRODUCED, reason
@@ -138,6 +138,10 @@ class BugReplays:
         if not {bug.build, bug.source}.isdisjoint(build_digests(components)):
             return Fate.NOT_SEEN, f"{reason}, but the code is the same"
         return Fate.FIXED, reason
+
+
+def _withdrawn(bug: EarlierBug, edit: str) -> EarlierBug:
+    return structs.replace(bug, reason=f"no longer checked: {edit}", withdrawn=True)
 
 
 def _lock(scenario: Scenario) -> tuple[object, ...]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Any
 
 import msgspec
 
@@ -33,6 +34,8 @@ class EarlierBug(msgspec.Struct, frozen=True):
     source: str = ""
     #: Whether its scenario no longer tests it. Later audits then leave it out.
     withdrawn: bool = False
+    #: The lock's promises when it showed the bug.
+    promises: dict[str, Any] = {}
 
     def describe(self) -> str:
         return f"{self.sentence} ({self.reason})"

@@ -35,7 +35,8 @@ def new_example(plan: Scenario, claim: str | None, store: Path, until: float) ->
     """Replay a scenario or a search until it fails. Raises NothingToShrinkError, UserError, KeyboardInterrupt."""
     # An entry without a check stands for any violation, which a replay gives several runs to show.
     entry = None if claim is None and reports.wanted(plan) else BugEntry(claim or "", "")
-    replay = run_or_test.replay(plan, store, entry=entry, until=until)
+    with layout.keeping_latest():
+        replay = run_or_test.replay(plan, store, entry=entry, until=until)
     if replay.signal is not None:
         raise KeyboardInterrupt(replay.signal)
     for outcome in reversed(replay.outcomes):

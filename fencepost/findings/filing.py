@@ -24,7 +24,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from checker.claims import asserted
-from fencepost.findings import bug_marks, former_ids, same_bug
+from fencepost.findings import bug_marks, expectations, former_ids, same_bug
 from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.findings.finding import Finding, FurtherId, Size
 from fencepost.findings.sightings import Sighting
@@ -189,6 +189,10 @@ def _fits(finding: Finding, sighting: Sighting, violation: Violation) -> bool:
     """Return whether a violation can be a finding's own. Earlier releases gave all failed expectations one ID."""
     if asserted.CLAIM not in (finding.signature.claim, violation.signature.claim):
         return True
+    if finding.expectation:
+        return violation.signature.situation in (
+            expectations.situation(finding.expectation, name) for name in finding.scenarios
+        )
     step = (violation.evidence.get("data") or {}).get("step")
     return sighting.entry.name in finding.scenarios and finding.own_step == step
 

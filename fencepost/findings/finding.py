@@ -66,6 +66,8 @@ class SuiteRunCounts:
     withdrawn: bool = False
     #: A second digest of the code, if `build` identifies an image by its source.
     content: str = ""
+    #: If `fixed`: the clean runs, and the rate that they rule out.
+    proof: str = ""
 
     @property
     def suite_name(self) -> str:
@@ -142,6 +144,8 @@ class Finding:
     #: The step at which the example showed the bug, if it is a story.
     step: str = ""
     record: tuple[Tally, ...] = ()
+    #: What that step demands, if the bug is a failed `expect`. Earlier releases' signatures lack that.
+    expectation: str = ""
 
     @property
     def id(self) -> str:
@@ -222,6 +226,11 @@ class Finding:
     @property
     def gone(self) -> bool:
         return any(night.fixed for night in self._since)
+
+    @property
+    def proof(self) -> str:
+        """What showed that it is fixed. Earlier releases did not store that."""
+        return next((night.proof for night in reversed(self._since) if night.fixed), "")
 
     @property
     def is_closed(self) -> bool:

@@ -20,6 +20,8 @@ class Replayed:
     withdrawn: bool = False
     #: Whether any run that shows the bug is a better example: this one is outdated, or may be unable to show it.
     is_unfit: bool = False
+    #: If it passed: its clean runs, and the rate that they rule out.
+    proof: str = ""
 
     def fixes(self, finding: Finding) -> bool:
         """Return whether the replay passed on code that has never shown the bug."""

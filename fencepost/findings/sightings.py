@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from checker import Verdict
-from checker.claims import log_messages
+from checker.claims import asserted, log_messages
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.history import Event, History, HistoryError, read
 from checker.severity import is_safety, proves_itself, worst_first
@@ -20,6 +20,7 @@ from fencepost import scenario as scenarios
 from fencepost.atomic_files import document
 from fencepost.diagnosis.clusters import diagnose
 from fencepost.diagnosis.mistakes import UNREPLICATED
+from fencepost.exits import UserError
 from fencepost.findings import accepted, bug_marks, violations
 from fencepost.findings.finding import Finding, SuiteRunCounts
 from fencepost.findings.lock_tests import FailureRecord
@@ -35,6 +36,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.stored_results import finding_of, results_of
 from nemesis.kinds import RANDOM
+from workloads.spec import Step
 
 #: The result of `fencepost test`, whose module imports this package.
 TEST_FILE = "test.json"
@@ -121,6 +123,14 @@ class Sighting:
     def is_replay(self) -> bool:
         return self.failure is None and REPLAY in self.entry.run
 
+    @cached_property
+    def steps(self) -> Sequence[Step]:
+        """The steps of its story, if one of them has failed its `expect`."""
+        if asserted.CLAIM in results_of(self.entry.results).violated:
+            with contextlib.suppress(UserError, scenarios.ScenarioError):
+                return StoredRun(self.run).scenario.workload.steps or ()
+        return ()
+
     def events(self) -> Sequence[Event]:
         """Read the history; it is empty if there is none. It is not cached, because a suite has many."""
         try:
@@ -136,7 +146,7 @@ class Sighting:
             evidence = _evidence(results, failure.signature.claim)
             return [Violation(failure.signature, failure.former, evidence, marks=failure.marks)]
         events = self.events()
-        shown = violations.of_run(results, events, *self.lock)
+        shown = violations.of_run(results, events, *self.lock, self.steps)
         if self.lock[1] and events:
             library_run = LibraryRun(events, StoredRun(self.run).wire)
             shown = [_marked(violation, library_run) for violation in shown]

@@ -25,10 +25,11 @@ from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
 
+from checker.claims import asserted
 from checker.history import Event
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document, write_json, write_text
-from fencepost.findings import accepted, replay_record
+from fencepost.findings import accepted, expectations, own_steps, replay_record
 from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
 from fencepost.findings.finding import Finding, State, SuiteRunCounts
@@ -161,7 +162,9 @@ class _Night:
         self._sightings = sightings
         self._replays = defaultdict(Replayed, replays)
         self._stamp = stamp
-        self._stored = {finding.id: _migrated(finding, folder, sightings) for finding in load(folder)}
+        self._stored = {
+            finding.id: _migrated(_by_content(finding, folder), folder, sightings) for finding in load(folder)
+        }
 
     def update(self, seen: Sequence[Seen], *, announce: bool) -> Update:
         before = {name: self._before(finding) for name, finding in self._stored.items()}
@@ -238,7 +241,8 @@ class _Night:
         if not seen and earlier is not None:
             return replace(earlier, ids=ids, provisional=stamp.provisional and earlier.provisional)
         if not is_shown:
-            counts = replace(counts, fixed=replay.fixes(self._stored[finding.id]), withdrawn=replay.withdrawn)
+            is_fixed = replay.fixes(self._stored[finding.id])
+            counts = replace(counts, fixed=is_fixed, withdrawn=replay.withdrawn, proof=replay.proof * is_fixed)
         # Until a killed run's bug is reported, its counts keep that run's name: they are no draft of this one.
         suite = earlier.suite if stamp.provisional and earlier is not None else stamp.suite
         news = tuple(sorted(result.news.get(finding.id, ())))
@@ -354,6 +358,7 @@ def page(finding: Finding) -> str:
     also = f"\n- also violates: {escaped(', '.join(finding.also))}" if finding.also else ""
     failures, chances = sum(tally.failures for tally in finding.record), sum(tally.chances for tally in finding.record)
     replayed = f"\n- reproduced in {failures} of {chances} runs of its replay" if chances else ""
+    fixed = f"\n- fixed: {escaped(finding.proof)}" if finding.proof else ""
     entry = finding.on_page
     story = f"![What happened](picture.svg)\n\n{bug_report.steps(finding.steps)}\n\n" if finding.needs_steps else ""
     return f"""# {escaped(entry.title)}
@@ -366,7 +371,7 @@ def page(finding: Finding) -> str:
 - bug IDs: {", ".join(finding.latest_ids)}{also}
 - first seen {first}
 - last seen {last}
-- seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}{replayed}
+- seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}{replayed}{fixed}
 
 {bug_report.logs(finding.logs)}"""
 
@@ -400,6 +405,8 @@ def _with_causes(finding: Finding, violations: Sequence[Violation]) -> tuple[Fin
     """Return the finding with what its latest violations say about IDs, and the narrower IDs that they showed."""
     if not violations:
         return finding, ()
+    if finding.signature.claim == asserted.CLAIM and finding.former_ids and not finding.signature.broad:
+        return finding, ()  # they have the number that its step had when it first failed
     if not finding.signature.broad:
         own = (one for one in violations if finding.signature.covers(one.signature))
         former_ids = tuple(dict.fromkeys(name for one in own for name in one.former_ids))
@@ -424,6 +431,27 @@ def _offers(result: Update, filed: dict[str, list[Seen]]) -> dict[tuple[int, str
             if wanted and violation.signature.claim in finding.claims and not violation.repeat:
                 offers.setdefault((sighting.place, name), (sighting, violation))
     return offers
+
+
+def _by_content(finding: Finding, folder: Path) -> Finding:
+    """Return the finding of a failed `expect` with what its step demands. Earlier releases stored only the step's name.
+
+    The finding keeps its ID.
+    """
+    if finding.signature.claim != asserted.CLAIM or finding.expectation:
+        return finding
+    try:
+        steps = scenarios.read(RunFolder(folder / finding.id).repro).workload.steps
+    except scenarios.ScenarioError:
+        return finding
+    if (content := expectations.by_name(steps).get(finding.own_step)) is None:
+        return finding
+    signature = finding.signature
+    _, by_name, story = signature.situation.partition(f"{own_steps.phrase(finding.own_step)} of ")
+    if not by_name:
+        return replace(finding, expectation=content)
+    signature = replace(signature, situation=expectations.situation(content, story))
+    return replace(finding, expectation=content, signature=signature, legacy_id=finding.id)
 
 
 def _migrated(finding: Finding, folder: Path, sightings: Sequence[Sighting]) -> Finding:

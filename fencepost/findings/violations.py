@@ -20,10 +20,11 @@ from checker.claims import asserted, log_messages
 from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
-from fencepost.findings import former_ids, own_steps
+from fencepost.findings import expectations, former_ids, own_steps
 from fencepost.findings.bug_marks import Mark, of_log_message
 from fencepost.findings.signature import NO_FAULT, Signature
 from fencepost.report import explanation
+from workloads.spec import Step
 
 DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change"
 #: The claim that is judged by the nodes' logs.
@@ -62,8 +63,13 @@ class Violation:
         return former_ids.ids(former_ids.with_fewer_faults(filed))
 
 
-def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, library: str) -> list[Violation]:
-    """Return the violations in a run's `results.json`, the most informative first. `events` is its history."""
+def of_run(
+    results: Mapping[str, Any], events: Sequence[Event], system: str, library: str, steps: Sequence[Step] = ()
+) -> list[Violation]:
+    """Return the violations in a run's `results.json`, the most informative first.
+
+    `events` is its history, and `steps` are those of its story.
+    """
     timeline = Timeline.of(events)
     whole_run = former_ids.of_whole_run(results, system, library)
     found: list[Violation] = []
@@ -78,8 +84,8 @@ def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, lib
         former, run = former_ids.of_violation(own, whole_run)
         former = (*former, *former_ids.with_masked_names([signature]))
         if claim == asserted.CLAIM:  # one expectation is one bug, under any faults
-            former = (signature, *former)
-            signature = replace(own, faults=(), situation=_expectation(results, evidence))
+            by_name, by_content = _expectation(own, results, evidence, steps)
+            signature, former = by_content, (by_name, signature, *former)
         follows = next((one.signature.claim for one in found if _explains(one, claim, evidence)), None)
         found.append(Violation(signature, former, evidence, follows is not None, follows, run))
     faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}
@@ -90,9 +96,15 @@ def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, lib
     return [replace(one, repeat=True) if needs_no_fault(one.signature) else one for one in found]
 
 
-def _expectation(results: Mapping[str, Any], evidence: Mapping[str, Any]) -> str:
-    step = own_steps.phrase(str((evidence.get("data") or {}).get("step")))
-    return f"{step} of {(results.get('run') or {}).get('scenario', 'a story')}"
+def _expectation(
+    own: Signature, results: Mapping[str, Any], evidence: Mapping[str, Any], steps: Sequence[Step]
+) -> tuple[Signature, Signature]:
+    """Return the signatures of a failed `expect`: by its step's name, as in earlier releases, and by its content."""
+    name = str((evidence.get("data") or {}).get("step"))
+    story = (results.get("run") or {}).get("scenario", "a story")
+    by_name = replace(own, faults=(), situation=f"{own_steps.phrase(name)} of {story}")
+    content = expectations.by_name(steps).get(name)
+    return by_name, replace(by_name, situation=expectations.situation(content, story)) if content else by_name
 
 
 def _explains(earlier: Violation, claim: str, evidence: Mapping[str, Any]) -> bool:

@@ -6,6 +6,7 @@
 4. If it is not known which node had which role, runs take turns with the assignments, and each must have had its turn.
 5. A number of runs that the user gives replaces rule 3, and rule 4 if it is too small for that.
 6. Clean runs prove nothing if the replay has never failed, or if they ran on the very code that showed the bug.
+7. Nor do they if the lock promises less than when it failed. The bug is then no longer checked.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Any
 
 from cluster import places
 from cluster.plurals import counted
-from fencepost.evidence import Evidence
+from fencepost.evidence import SAMPLE, Evidence, ruled_out
 from fencepost.exits import Exit, worst
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report.bug_entry import BugEntry
@@ -74,6 +75,8 @@ class Replay:
     evidence: Evidence | None = None
     #: Why no number of clean runs would show that the bug is gone.
     doubt: str = ""
+    #: What has changed, so that these runs are not the test that failed.
+    withdrawn: str = ""
 
     @property
     def outcomes(self) -> tuple[Outcome, ...]:
@@ -121,6 +124,8 @@ class Replay:
             return len(self.trials) >= self.times
         if self.seen or self._is_enough or self.clean >= RUNS_MAX:
             return True
+        if self.withdrawn and self.clean >= SAMPLE:  # further runs could only reproduce it
+            return True
         if any(outcome.failure for outcome in self.outcomes):
             return True
         return len(self.trials) >= self.tries * min(self.clean + 1, self.needed) + self.situations - 1
@@ -129,7 +134,8 @@ class Replay:
     def result(self) -> Result:
         if self.seen:
             return Result.REPRODUCED
-        return Result.NOT_REPRODUCED if self._is_enough and not self.doubt else Result.DID_NOT_HAPPEN
+        is_gone = self._is_enough and not (self.doubt or self.withdrawn)
+        return Result.NOT_REPRODUCED if is_gone else Result.DID_NOT_HAPPEN
 
     @property
     def _is_enough(self) -> bool:
@@ -194,8 +200,10 @@ class Replay:
             return f"reproduced in run {len(self.trials)}"
         if self.seen:
             return f"reproduced in {self.seen} of {counted(len(self.trials), 'run')}"
+        if self.withdrawn:
+            return f"no longer checked: {self.withdrawn}"
         if self.result is Result.NOT_REPRODUCED:
-            return f"not reproduced in {clean}"
+            return f"not reproduced in {clean}, {self._ruled_out(earlier + self.clean)}"
         if self.clean and self.doubt:
             return f"not seen in {clean}, but {self.doubt}"
         reasons = [trial.reason for trial in self.trials if trial.reason]
@@ -204,6 +212,16 @@ class Replay:
         if self.untried:
             return self.untried_assignments
         return f"not seen in {clean}, but a verdict needs {earlier + max(self.needed, self.times or 0)}"
+
+    @property
+    def proof(self) -> str:
+        """What the runs have shown, without the verdict."""
+        return self.describe().partition(": ")[2].removeprefix("fixed: ")
+
+    def _ruled_out(self, clean: int) -> str:
+        scenario = self.outcomes[-1].scenario
+        repeats_itself = scenario.test is None and not varies(scenario)
+        return "which rules it out for this seed only" if repeats_itself else ruled_out(clean)
 
     @property
     def untried_assignments(self) -> str:

@@ -13,7 +13,7 @@ from rich.console import Console
 from checker.history import Event
 from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
-from fencepost.replays import assignments, reports
+from fencepost.replays import assignments, promise_changes, reports
 from fencepost.replays.decision import NEVER_FAILED, SAME_CODE, Replay, is_search, varies, varies_by_seed
 from fencepost.replays.terminal import Display
 from fencepost.replays.trial import Shown, Trial, judge
@@ -87,9 +87,18 @@ def replay(
         if trial.is_clean and state.clean == 1 and reports.showed_on_code_of(scenario, outcome.folder):
             state = replace(state, doubt=state.doubt or SAME_CODE)
         if not state.seen:
+            state = replace(state, withdrawn=state.withdrawn or _given_up(bug, outcome))
             turn = (turn + 1) % len(choices.scenarios)
         display.ran(state)
     return state
+
+
+def _given_up(bug: Reproduces | None, outcome: Outcome) -> str:
+    if bug is None:
+        return ""
+    has_faults = bool(outcome.scenario.nemesis) or outcome.scenario.test is not None
+    now = promise_changes.recorded(outcome.folder)
+    return promise_changes.given_up(bug.promises, now, bug.checks, has_faults=has_faults)
 
 
 def _planned(exact: Replay, scenario: Scenario, evidence: Evidence, risk: Risk) -> Replay:

@@ -2,9 +2,10 @@
 
 A scenario says what its author demands of a lock, and the author may have demanded too much.
 
-1. A replay has today's code, assumptions and checks. That of a story also has today's steps and faults.
-2. If an edit could explain why the bug no longer shows, clean runs prove no fix. The bug is *no longer checked*.
-3. A replay that still has a fault or a workload which the scenario has dropped does not run at all.
+1. A replay has today's code, assumptions and checks.
+2. Only clean runs of the stored steps and faults, under rules that demand no less, count towards a fix.
+3. An edited story runs as it is today. It can show the bug, which is otherwise *no longer checked*.
+4. A replay that still has a fault or a workload which the scenario has dropped does not run at all.
 """
 
 from __future__ import annotations
@@ -16,16 +17,17 @@ from pathlib import Path
 
 from checker.claims import asserted, leases, log_messages
 from checker.severity import is_safety
+from cluster.registry import UnknownNameError
+from fencepost.findings import expectations
 from fencepost.findings.example import ORIGIN
 from fencepost.findings.own_steps import phrase
+from fencepost.replays import story_changes
 from fencepost.replays.reduction.outline import WEAKER
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import Scenario, ScenarioError, read
+from fencepost.scenario import Scenario, ScenarioError, adapters, read
 from fencepost.scenario.reproduces import Reproduces
-from fencepost.scenario.story import step_name
 from nemesis.kinds import RANDOM
 from nemesis.spec import FaultSpec
-from workloads.spec import Step
 
 #: The fields of a scenario that say which code runs, and how to reach it.
 _CODE = ("path", "library", "version", "server_version", "mutant", "subject", "python", "deployment")
@@ -74,13 +76,31 @@ def follow(story: Scenario, origin: Scenario | None, current: Scenario) -> Follo
     relaxed = next(_relaxed(story, today, bug), "")
     if _plot(story) == _plot(current):
         return Followed(today, relaxed)
-    dropped = next(_dropped(story, origin, current, bug), "")
     if current.workload.steps and (origin or story).workload.steps:
-        edit = dropped or _edited_step(origin or story, current, bug) or relaxed
-        if origin is not None and _plot(origin) == _plot(current):
-            return Followed(today, edit)  # the stored form knows which nodes had which roles
-        return Followed(replace(current, seed=story.seed, reproduces=story.reproduces), edit)
+        edit = _edit_of_story(story, origin, current, bug)
+        return _todays_story(story, current, bug, edit) if edit else Followed(today, relaxed)
+    dropped = next(_dropped(story, origin, current, bug), "")
     return Followed(None, dropped) if dropped else Followed(today, relaxed)
+
+
+def _edit_of_story(story: Scenario, origin: Scenario | None, current: Scenario, bug: Reproduces) -> str:
+    """Return why the stored story no longer stands for today's; empty if it does."""
+    before = origin and story_changes.anonymous(origin)
+    dropped = next(_dropped(story, before, story_changes.anonymous(current), bug), "")
+    if edit := dropped or story_changes.edited_step(origin or story, current):
+        return edit
+    # What a step may expect depends on all the others, so an addition can be the correction of a wrong story.
+    return story_changes.addition(origin, current) if origin and asserted.CLAIM in bug.checks else ""
+
+
+def _todays_story(story: Scenario, current: Scenario, bug: Reproduces, edit: str) -> Followed:
+    """Return the edited story. It has never failed, so it does not inherit the rate of the stored one."""
+    step: str | None = ""
+    if asserted.CLAIM in bug.checks and bug.step:
+        step = expectations.counterpart(bug.step, story.workload.steps, current.workload.steps)
+    if step is None:
+        return Followed(None, f"the story no longer has the expectation of {phrase(bug.step)}")
+    return Followed(replace(current, seed=story.seed, reproduces=replace(bug.with_rate(0, 0), step=step)), edit)
 
 
 def _plot(scenario: Scenario) -> tuple[object, ...]:
@@ -89,11 +109,20 @@ def _plot(scenario: Scenario) -> tuple[object, ...]:
 
 def _of_test(story: Scenario, current: Scenario, bug: Reproduces) -> Followed:
     """Follow a test. Its cases choose their own faults, checks and bounds, apart from those that its file gives."""
+    if bug.checks and set(bug.checks) <= _unpromised(current):
+        return Followed(None, f"the adapter now lists {bug.checks[0]} as unpromised")
     unset = Scenario("", current.workload, 0)
     given = (name for name in (*_ASSUMPTIONS, *_BOUNDS) if getattr(current, name) != getattr(unset, name))
     looser = {name: getattr(current, name) for name in given if _is_looser(name, story, current)}
     today = replace(on_code_of(story, current), fail_on_log=current.fail_on_log, **looser)
     return Followed(today, next(_relaxed(story, today, bug), ""))
+
+
+def _unpromised(scenario: Scenario) -> set[str]:
+    with contextlib.suppress(UnknownNameError):  # the run reports that
+        if (adapter := adapters.for_scenario(scenario)) is not None:
+            return set(adapter.unpromised)
+    return set()
 
 
 def _withdrawn_checks(story: Scenario, current: Scenario, bug: Reproduces) -> Iterator[str]:
@@ -169,23 +198,3 @@ def _includes(new: FaultSpec, old: FaultSpec, used: set[str], *, with_times: boo
     if not with_times:
         new = replace(new, at_ns=old.at_ns, every_ns=old.every_ns)
     return new.for_ns >= old.for_ns and replace(new, for_ns=old.for_ns, id=old.id) == old
-
-
-def _edited_step(origin: Scenario, current: Scenario, bug: Reproduces) -> str:
-    """Return how the steps that led to the bug have changed. What other steps expect is no part of it."""
-    today = current.workload.steps or ()
-    for position, old in enumerate(origin.workload.steps or ()):
-        name = step_name(old, position)
-        if position >= len(today):
-            return f"the story no longer has {phrase(name)}"
-        is_expectation = asserted.CLAIM in bug.checks and bug.step in ("", name)
-        new = today[position]
-        if new.do == "acquire":  # its grant gets a name once a later step uses it
-            new = replace(new, grant=old.grant)
-        if new != old and (is_expectation or _call(new) != _call(old)):
-            return f"the story has changed at {phrase(name)}"
-    return ""
-
-
-def _call(step: Step) -> Step:
-    return replace(step, expect=(), needs=(), within_ns=0, retry_ns=0)

@@ -11,6 +11,7 @@ from fencepost.evidence import Evidence
 from fencepost.findings import replay_record, sightings
 from fencepost.findings.finding import Finding
 from fencepost.findings.signature import TEST_KINDS
+from fencepost.replays import promise_changes
 from fencepost.replays.decision import is_search, varies
 from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry
@@ -26,6 +27,13 @@ def wanted(scenario: Scenario, entry: BugEntry | None = None) -> Reproduces | No
 
     A run may show several bugs, and has one file. `entry` says which of them is meant.
     """
+    bug = _wanted(scenario, entry)
+    if bug is None or (report := directory_of(scenario)) is None or bug.promises:
+        return bug
+    return replace(bug, promises=promise_changes.recorded(report))
+
+
+def _wanted(scenario: Scenario, entry: BugEntry | None) -> Reproduces | None:
     bug = scenario.reproduces
     if entry is not None and (bug is None or not is_about(bug, entry)):
         bug = bug_of(entry)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from checker.claims.catalog import CATALOG
@@ -30,6 +31,8 @@ class Reproduces:
     not_with: tuple[str, ...] = ()
     #: The step of a story at which it showed, if that is known.
     step: str = ""
+    #: The lock's promises when it failed, if the report has them. They are not part of the file.
+    promises: Mapping[str, Any] = field(default_factory=dict, compare=False)
 
     def with_rate(self, seen: int, runs: int) -> Reproduces:
         return replace(self, seen=seen, runs=runs)

@@ -24,6 +24,7 @@ from fencepost.fuzzing.simulated.simulated_run import SimulatedRun
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.shrinking.shrink import Attempt, NothingToShrinkError, Shrinker, no_violation_message, shrinkable
+from fencepost.store import layout
 
 #: The confidence level for rates.
 CONFIDENCE = 0.95
@@ -150,7 +151,8 @@ class Trials:
         return self.clock() >= self.until
 
     def _run(self, scenario: Scenario, *, stop_at_first: bool) -> SimulatedRun:
-        outcome = runner.run(scenario, self.store, Console(quiet=True), stop_at_first=stop_at_first)
+        with layout.keeping_latest():
+            outcome = runner.run(scenario, self.store, Console(quiet=True), stop_at_first=stop_at_first)
         if outcome.signal is not None:
             raise KeyboardInterrupt(outcome.signal)
         if outcome.results is None or outcome.failure is not None:

@@ -1,4 +1,4 @@
-"""The store's layout: `store/<scenario>/<time>/`, and `store/latest`, which points to the run that began last."""
+"""The store's layout: `store/<scenario>/<time>/`, and `store/latest`, which points to the user's last run."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import re
 import sys
 import unicodedata
 from collections.abc import Iterator
+from contextvars import ContextVar
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -27,6 +28,7 @@ STAMP = "%Y-%m-%dT%H-%M-%SZ"
 NAME_BYTES_MAX = 240
 
 logger = logging.getLogger(__name__)
+_moves_latest = ContextVar("moves_latest", default=True)
 
 
 class StoreError(Exception):
@@ -47,9 +49,19 @@ def create(store: Path, scenario: str, now: datetime | None = None, *, link: boo
         path = _fresh(parent, stamp)
     except OSError as error:
         raise StoreError(f"cannot create a run directory in {store}: {error.strerror or error}") from error
-    if link:
+    if link and _moves_latest.get():
         _point(store / "latest", path)
     return RunFolder(path)
+
+
+@contextlib.contextmanager
+def keeping_latest() -> Iterator[None]:
+    """Leave `store/latest` alone in the block, whose runs are Fencepost's own checks. Scripts read that link."""
+    token = _moves_latest.set(False)
+    try:
+        yield
+    finally:
+        _moves_latest.reset(token)
 
 
 def ensure(store: Path) -> None:

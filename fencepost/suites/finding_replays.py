@@ -38,6 +38,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.store import layout
 from fencepost.suites import lock_test_failures, other_symptoms
 from fencepost.suites.entry_runner import entry_of
 
@@ -124,7 +125,8 @@ class FindingReplays:
             own = {place: scenario for place, scenario in loaded.items() if scenario.name in finding.scenarios}
             try:
                 if own and (job := self._job(finding, own, shard)) is not None:
-                    do(job)
+                    with layout.keeping_latest():
+                        do(job)
                     yield finding
             except KeyboardInterrupt:
                 self.interrupted = True
@@ -166,7 +168,8 @@ class FindingReplays:
             return Replayed(reason=_NO_TIME)
         # A regression test has nothing to prove.
         once = job.finding.gone or (bool(edit) and job.finding.is_closed)
-        replay = run_or_test.replay(story, self.store, until=until, once=once, evidence=job.evidence, risk=Risk.NIGHTLY)
+        evidence = Evidence() if edit else job.evidence
+        replay = run_or_test.replay(story, self.store, until=until, once=once, evidence=evidence, risk=Risk.NIGHTLY)
         if replay.stopped and replay.clean and not replay.doubt:
             run_s = (time.monotonic() - began_s) / replay.clean
             # A race could take all the time that there is.
@@ -215,7 +218,7 @@ class FindingReplays:
         return self._judged(job, replay, last, [known for known in of_lock if known.id != finding.id])
 
     def _judged(self, job: _Job, replay: replays.Replay, last: Sighting, others: Sequence[Finding]) -> Replayed:
-        finding, edit = job.finding, job.followed.edit
+        finding, edit = job.finding, job.followed.edit or replay.withdrawn
         # Cases that replace the example's own can fail for any reason, so their failures are filed like a test's.
         failures = 0 if replay.conclusion else replay.seen
         clean = replay.clean if failures or _is_telling(replay, others) else 0
@@ -224,8 +227,9 @@ class FindingReplays:
         is_unfit = not failures and (passed(replay, others) or not clean or not job.evidence.failures)
         if finding.gone:
             replay = replace(replay, doubt="")
-        elif edit or has_bug:
-            replay = replace(replay, doubt=edit or decision.SAME_CODE)
+        elif has_bug:
+            replay = replace(replay, doubt=decision.SAME_CODE)
+        replay = replace(replay, withdrawn=edit)
         self.console.print(tables.row("replay", f"{finding.id}  {replay.describe()}"), soft_wrap=True)
         if edit:
             return Replayed(last, bool(failures), reason=edit, withdrawn=not failures, is_unfit=True)
@@ -235,7 +239,9 @@ class FindingReplays:
             tally = Tally(last.build, last.settings, has_bug, story, failures, failures + clean, is_passed)
             with contextlib.suppress(OSError):  # the filing reports a directory that cannot be written
                 storage.add_tally(self.findings, finding.id, tally)
-        return Replayed(last, bool(failures), is_passed, "" if is_passed else _reason(replay), is_unfit=is_unfit)
+        if is_passed:
+            return Replayed(last, passed=True, is_unfit=is_unfit, proof=replay.proof)
+        return Replayed(last, bool(failures), reason=_reason(replay), is_unfit=is_unfit)
 
     def _doubt(self, entry: Entry, claim: str) -> None:
         """Report a symptom that was seen once. If it could fail the suite, that is left without a verdict."""

@@ -89,7 +89,7 @@ class SuiteFindings:
         labels = {State.ONGOING: "Known", State.ACCEPTED: "Accepted", State.NOT_SEEN: "Not seen"}
         for finding in self.listed:
             if finding in self.fixed:
-                yield "Fixed", brief(finding)
+                yield "Fixed", "; ".join(filter(None, (brief(finding), escape_controls(finding.proof))))
             elif finding.state is State.WITHDRAWN:
                 retire = "To retire the finding, delete its directory"
                 yield "No longer checked", f"{brief(finding)}; {self._doubt(finding)}. {retire}"
@@ -134,6 +134,7 @@ class SuiteFindings:
                 "headline": one.headline,
                 "title": one.shown.title,
                 "ids": one.latest_ids,
+                "proof": one.proof or None,
                 "entry": asdict(replace(one.shown, diagram=None)),
             }
             for one in self.known

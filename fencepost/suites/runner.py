@@ -96,7 +96,7 @@ def run(
         )
     if not interrupted:
         entries = list(stories.added_to(entries, plan.left_s(spent_s())))
-    journal.interrupted = interrupted
+    journal.interrupted = interrupted or stories.interrupted
     return [*entries, *_not_run(plan, interrupted=interrupted)]
 
 

@@ -6,7 +6,9 @@ from pathlib import Path
 import pytest
 
 import workloads
+from checker import Promises
 from fencepost.replays.edits import follow
+from fencepost.replays.promise_changes import given_up
 from fencepost.scenario import load, read
 from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.reproduces import Reproduces
@@ -87,21 +89,61 @@ def test_a_finding_of_an_earlier_release_needs_its_kinds_of_fault(parsed, faults
     assert (follow(reduced(parsed(LOAD), OVERLAP), None, today).scenario is not None) is runs
 
 
+RIVAL = "    - {id: rival"
+APPENDED = STORY + "    - {after: rival, client: 0, do: release}"
+
+
 @pytest.mark.parametrize(
-    ("check", "text", "is_edit"),
+    ("check", "text", "expected"),
     [
-        ("asserted", STORY.replace("expect: granted", "expect: refused"), True),
-        ("asserted", STORY.replace("needs: granted", "expect: granted"), False),
-        ("asserted", STORY.replace("    - {id: rival", "    - {client: 0, do: release}\n    - {id: rival"), True),
-        ("asserted", STORY.partition("    - {id: rival")[0], True),
-        (OVERLAP, STORY.replace("expect: granted", "expect: refused"), False),
-        (OVERLAP, STORY + "    - {after: rival, client: 0, do: release}", False),
+        ("asserted", STORY.replace("expect: granted", "expect: refused"), NOT_RUN),
+        ("asserted", STORY.partition(RIVAL)[0], NOT_RUN),
+        ("asserted", STORY.replace(RIVAL, "    - {client: 0, do: release}\n" + RIVAL), NO_PROOF),
+        ("asserted", APPENDED, NO_PROOF),
+        ("asserted", STORY + "nemesis: [{fault: kill, target: all, after: own, for: 1s}]", NO_PROOF),
+        ("asserted", STORY.replace("needs: granted", "expect: granted"), AS_BEFORE),
+        ("asserted", STORY.replace("own", "first").replace("rival", "second"), AS_BEFORE),
+        (OVERLAP, STORY.replace("expect: granted", "expect: refused"), NO_PROOF),
+        (OVERLAP, STORY.replace("expect: granted", "expect: granted, within: 2s"), NO_PROOF),
+        (OVERLAP, STORY.replace("needs: granted", "needs: granted, retry: 1s"), NO_PROOF),
+        (OVERLAP, STORY.replace(", needs: granted", ""), NO_PROOF),
+        (OVERLAP, STORY.replace("after: own", "after: own, at: 9s"), NO_PROOF),
+        (OVERLAP, APPENDED, AS_BEFORE),
+        (OVERLAP, STORY + "nemesis: [{fault: kill, target: all, after: own, for: 1s}]", AS_BEFORE),
+        (OVERLAP, STORY + "  latency: 50ms", AS_BEFORE),
     ],
 )
-def test_a_story_is_replayed_with_today_s_steps(parsed, check, text, is_edit):
+def test_only_the_story_that_failed_can_prove_a_fix(parsed, check, text, expected):
     origin, today = parsed(STORY), parsed(text)
-    followed = follow(replace(origin, reproduces=Reproduces((check,), step="rival")), origin, today)
-    assert (followed.scenario.workload, bool(followed.edit)) == (today.workload, is_edit)
+    followed = follow(replace(origin, reproduces=Reproduces((check,), seen=3, runs=3, step="rival")), origin, today)
+    assert (followed.scenario is not None, bool(followed.edit)) == expected
+    if followed.scenario is not None:
+        ran, seen = (today, 0) if followed.edit else (origin, 3)
+        story = followed.scenario
+        assert (story.workload, story.nemesis, story.reproduces.seen) == (ran.workload, ran.nemesis, seen)
+
+
+@pytest.mark.parametrize(
+    ("check", "has_faults", "then", "now", "is_given_up"),
+    [
+        (OVERLAP, False, {}, {"permits": 2}, True),
+        (OVERLAP, False, {}, {"lease": "session"}, True),
+        (OVERLAP, True, {}, {"survives": ()}, True),
+        (OVERLAP, False, {}, {"survives": ()}, False),
+        (OVERLAP, True, {}, {"survives": ("restart", "failover")}, False),
+        (OVERLAP, True, {}, {"clock": "wall"}, True),
+        (OVERLAP, True, {}, {"clock": "monotonic"}, False),
+        (OVERLAP, True, {"fsync": "always"}, {"fsync": "deferred"}, True),
+        (OVERLAP, True, {}, {"tokens": "per-key"}, False),
+        (OVERLAP, True, {"fair": True}, {}, False),
+        (OVERLAP, True, {}, {"expiry_factor": 2}, False),
+        ("available", False, {}, {"expiry_factor": 2}, True),
+        ("fencing", False, {"tokens": "all-keys"}, {"tokens": "per-key"}, True),
+    ],
+)
+def test_a_weaker_promise_is_an_easier_test(check, has_faults, then, now, is_given_up):
+    before, after = (Promises(**promised).to_dict() for promised in (then, now))
+    assert bool(given_up(before, after, (check,), has_faults=has_faults)) is is_given_up
 
 
 @pytest.mark.slow

@@ -1,5 +1,6 @@
 """The life of a finding over many nights, in which bugs come and go, scenarios are edited and suites are killed."""
 
+import math
 import shutil
 import time
 from types import SimpleNamespace
@@ -62,9 +63,12 @@ def test_a_deterministic_bug_is_fixed_in_its_first_clean_night_each_time(team):
     for _ in range(2):
         ours.rates[UNFAIR] = 1
         assert ours.night("--fail-on", "new") == 1
+        own_run = next(outcome for outcome in ours.outcomes if outcome.scenario.reproduces is None)
+        assert (ours.folder / "store/latest").resolve() == own_run.folder.path.resolve()
         ours.rates.clear()
         assert (ours.night(), states(ours)) == (0, {"first": "resolved"})
         assert 5 < len(ours.outcomes) <= 11
+        assert f"above {math.ceil(100 * (1 - 0.05 ** (1 / (len(ours.outcomes) - 1))))}%" in ours.findings[0].proof
         assert (ours.night(), len(ours.outcomes)) == (0, 2)
 
 
