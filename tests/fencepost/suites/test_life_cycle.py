@@ -64,7 +64,7 @@ def test_a_deterministic_bug_is_fixed_in_its_first_clean_night_each_time(team):
         ours.rates[UNFAIR] = 1
         assert ours.night("--fail-on", "new") == 1
         own_run = next(outcome for outcome in ours.outcomes if outcome.scenario.reproduces is None)
-        assert (ours.folder / "store/latest").resolve() == own_run.folder.path.resolve()
+        assert (ours.folder / "store/latest").resolve() == (ours.folder / own_run.folder.path).resolve()
         ours.rates.clear()
         assert (ours.night(), states(ours)) == (0, {"first": "resolved"})
         assert 5 < len(ours.outcomes) <= 11
