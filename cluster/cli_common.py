@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from cluster import own_version
+from cluster import own_version, plain_arguments
 
 
 def _print_version(context: typer.Context, value: bool) -> None:
@@ -30,7 +30,14 @@ class RootGroup(TyperGroup):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         if args[:1] in (["help"], ["version"]):
             args = [*args[1:], f"--{args[0]}"]
+        plain_arguments.bypass_validation(self, ctx)
         return super().parse_args(ctx, args)
+
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        name, command, rest = super().resolve_command(ctx, args)
+        if command is not None:
+            plain_arguments.bypass_validation(command, ctx)
+        return name, command, rest
 
     def invoke(self, ctx: Any) -> Any:
         try:

@@ -61,7 +61,8 @@ _COMMANDS = {
     b"-u": (rf"-u(?<![\w.]-u)(?:ser)?(?:=|{_WORD_BREAK})[A-Za-z][\w.-]*:(?!//){_ARGUMENT}",),
     b"authorization": (rf"(?i)authorization{_QUOTE}?[:=] ?{_QUOTE}?(?:bearer|basic) ([\w.~+/=-]{{8,}})",),
 }
-_FORMS = {marker: tuple(map(re.compile, forms)) for marker, forms in (_LOGINS | _COMMANDS).items()}
+#: These are compiled at their first use, since most commands print no marker.
+_FORMS = _LOGINS | _COMMANDS
 #: A text without any of these has no span.
 ANY_MARKER = re.compile(b"|".join(map(re.escape, (*_FORMS, *_NAME_MARKERS))))
 
@@ -129,7 +130,7 @@ def _is_literal(value: str) -> bool:
 def _in_forms(text: str, lowered: bytes) -> Iterator[Span]:
     for marker, forms in _FORMS.items():
         if marker in lowered:
-            yield from (Span(*match.span(1)) for form in forms for match in form.finditer(text))
+            yield from (Span(*match.span(1)) for form in forms for match in re.finditer(form, text))
 
 
 def _after_names(text: str, lowered: bytes) -> Iterator[Span]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import difflib
 import os
-import tomllib
 import warnings
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
@@ -82,6 +81,8 @@ def _value(command: str, option: str, settings: dict[str, Any]) -> Any:
 def _file() -> dict[str, Any]:
     if not FILE.exists():
         return {}
+    import tomllib  # slow to import
+
     try:
         return tomllib.loads(FILE.read_text(encoding="utf-8-sig"))
     except (OSError, ValueError) as problem:

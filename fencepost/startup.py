@@ -11,7 +11,6 @@ import io
 import logging
 import os
 import sys
-from importlib import metadata
 from typing import NoReturn
 
 PACKAGES = ("checker", "cluster", "nemesis", "workloads")
@@ -51,6 +50,8 @@ def silence_logging() -> None:
 
 def package_conflict() -> str | None:
     """Return an error message if another distribution provides one of our packages, else None."""
+    from importlib import metadata  # slow to import
+
     for name, owners in metadata.packages_distributions().items():
         others = sorted({owner for owner in owners if owner != "fencepost"})
         if name in PACKAGES and others:

@@ -15,9 +15,8 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from checker.search import rules
 from checker.search.calls import Call, by_key
@@ -26,6 +25,9 @@ from checker.search.models import MODELS, Model, ModelError, create
 from checker.search.round_robin import ProgressReport, search_all
 from checker.search.wgl import SearchResult
 from checker.verdict import ClaimResult, Finding, Verdict
+
+if TYPE_CHECKING:
+    from multiprocessing.connection import Connection
 
 #: The CPU time for which all keys are searched in this process first. Starting a subprocess takes longer.
 IN_PROCESS_S = 0.2
@@ -170,6 +172,8 @@ class _Worker:
 
     def run(self, task: Any) -> Iterator[ProgressReport]:
         """Start the subprocess, and yield its reports until it exits or the deadline passes."""
+        from multiprocessing.connection import Connection  # slow to import, and most searches need no subprocess
+
         if self._deadline <= time.monotonic():
             return
         path = os.pathsep.join(filter(None, [str(Path(__file__).parents[2]), os.environ.get("PYTHONPATH")]))
