@@ -152,7 +152,7 @@ class RecordedPhases:
         self._director: Director | None = None
         if directed:
             parts = self._clients, self._nemesis, signals
-            self._director = Director(scenario, service, *parts, record, round_check.is_violated, self._witness)
+            self._director = Director(scenario, service, *parts, record, round_check, self._witness)
         interval_s, on_leader = service.clients.monitor_interval_s, self._nemesis.replacement.see
         self._monitor = Monitor(place, record=record, interval_s=interval_s, on_leader=on_leader)
         # A simulated node cannot exit unnoticed, and polls would change the order of its events.

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
+from functools import cached_property
 
 from checker.bounds import CALL_S
 from checker.claims.waits import NO_RECOVERY, Wait
@@ -15,6 +16,7 @@ from cluster.concurrency import all_of
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.stories.narrator import Narrator, Record
 from fencepost.runs.stories.round import Means, Round
+from fencepost.runs.stories.round_check import RoundCheck
 from fencepost.runs.stories.seats import RETRY_S, Seats
 from fencepost.runs.stories.tally import Tally
 from fencepost.runs.witness.witness import Witness
@@ -34,7 +36,7 @@ from workloads.stage import Stage
 
 
 class Director:
-    """Drives the steps and faults of a story. `is_violated` returns whether the rounds so far have shown a bug."""
+    """Drives the steps and faults of a story."""
 
     def __init__(
         self,
@@ -44,14 +46,14 @@ class Director:
         nemesis: Nemesis,
         signals: Signals,
         record: Record,
-        is_violated: Callable[[], bool],
+        check: RoundCheck,
         witness: Witness | None = None,
     ) -> None:
         self._witness = witness
         self._scenario = scenario
         self._clients = clients
         self._record = record
-        self._is_violated = is_violated
+        self._check = check
         self._observed = story.observed_steps(scenario)
         workload = scenario.workload
         self._steps = script_thread_mapping.assign(workload, has_objects=service.clients.processes is not None)
@@ -68,9 +70,14 @@ class Director:
         self._rounds = 0
         self._tally = Tally(scenario.repeat, story.rounds_max(scenario))
         #: Whether a step has failed its `expect`.
-        self.failed = False
+        self._is_wrong = False
         self._showed_bug = False
         self._cut_short_by = "the run reached its time limit"
+
+    @cached_property
+    def failed(self) -> bool:
+        """Whether a step has failed its `expect`, or safety is violated. Read it once the nodes have recovered."""
+        return self._is_wrong or self._check.is_unsafe()
 
     def see(self, event: Event) -> None:
         """Follow an event of a fault."""
@@ -126,14 +133,14 @@ class Director:
         narrator.end()
         self._narrator = None
         self._tally.add(narrator.why, unlucky=round.unlucky, stalled=round.stalled)
-        self.failed = narrator.wrong
+        self._is_wrong = narrator.wrong
         await means.nemesis.heal_all()
         if self._witness is not None:  # the next round may replace the holders' processes
             self.stage.script = self._witness.releases(busy=[*self._loaded, *self._clients.calling()])
             self._clients.wake()
             await self._witness.settled()
         is_last = self._tally.is_over
-        self._showed_bug = self.failed or (not is_last and self._is_violated())
+        self._showed_bug = self._is_wrong or (not is_last and self._check.is_violated())
         # A load goes on until the nodes are back, because its last calls show what they have lost.
         if self._showed_bug or (is_last and not scenario.workload.load):
             return False

@@ -1,5 +1,7 @@
 """Judges the history between the rounds of a story, so that `repeat` ends at the first violation.
 
+It is judged after the last round too, since a final phase would only wait for a lock that has proved unsafe.
+
 Rounds have their own keys, so each is judged alone, which keeps the cost linear. The whole history is judged only to
 confirm a violation, and each time that it has doubled, for the rules that span keys.
 
@@ -14,8 +16,10 @@ from msgspec.structs import replace
 
 import checker
 from checker.history import Event
+from checker.severity import is_safety
 from cluster.systems.base import System
 from fencepost.runs.results import judging
+from fencepost.runs.results.record import Rules
 from fencepost.runs.stories.narrator import Record
 from fencepost.scenario import Scenario, adapters, story
 
@@ -35,7 +39,7 @@ class RoundCheck:
         self._seen = self._judged = 0
         #: The latest event of each kind in `_SETTING` before the current round.
         self._setting: dict[str, Event] = {}
-        self.record: Record = self._keep if story.rounds_max(scenario) > 1 and not story.has_load(scenario) else record
+        self.record: Record = self._keep if story.is_story(scenario) and not story.has_load(scenario) else record
 
     def _keep(self, *fields: Any, **named: Any) -> Event:
         self._events.append(self._write(*fields, **named))
@@ -51,8 +55,17 @@ class RoundCheck:
         self._judged = self._seen
         return self._violates(self._events)
 
+    def is_unsafe(self) -> bool:
+        """Return whether the events so far violate safety."""
+        rules = self._rules()
+        claims = list(filter(is_safety, rules.claims))
+        return bool(self._events and claims and checker.check(self._events, claims, rules.options).violated)
+
+    def _rules(self) -> Rules:
+        return judging.rules_of(self._scenario, self._system.tokens_span_keys, adapters.promises(self._scenario))
+
     def _violates(self, events: list[Event]) -> bool:
-        rules = judging.rules_of(self._scenario, self._system.tokens_span_keys, adapters.promises(self._scenario))
+        rules = self._rules()
         # Another bug must not cost a replay the rounds that its own bug needs.
         wanted = self._scenario.reproduces.checks if self._scenario.reproduces else ()
         claims = [claim for claim in rules.claims if claim in wanted] or rules.claims

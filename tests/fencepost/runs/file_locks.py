@@ -58,6 +58,18 @@ class OnlyExpires(NeverReleases):
             return file.write(str(time.monotonic() + lease_s))
 
 
+class GrantsTwice(OnlyExpires):
+    """Forgets its first grant. Its acquire is not known to return while the lock is held."""
+
+    unpromised = ["timely"]
+
+    def acquire(self, key, lease_s, wait_s):
+        if (self.folder / "forgot").exists():
+            return super().acquire(key, lease_s, wait_s)
+        (self.folder / "forgot").touch()
+        return key
+
+
 class OneClientBreaks(Flock):
     def acquire(self, key, lease_s, wait_s):
         if self.client == "client-1" and self.depth:

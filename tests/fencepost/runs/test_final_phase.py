@@ -91,6 +91,12 @@ def test_a_lock_that_stops_working_is_invalid(lock, kind):
 
 
 @pytest.mark.slow
+def test_a_story_that_has_shown_two_holders_does_not_wait_for_their_leases():
+    steps = in_order({**acquire(0, "own", 20_000), "needs": "granted"}, acquire(1, "rival", 20_000))
+    results, history = run(steps, library="file_locks:GrantsTwice")
+    assert (results["verdict"], len(history.operations)) == ("invalid", 2)
+
+
 def test_a_release_that_raises_once_is_tried_again():
     results, history = run(in_order(acquire(1, "a"), release(1, "a")), library="file_locks:ReloadsItsScript")
     assert results["claims"]["available"]["verdict"] == "valid"
