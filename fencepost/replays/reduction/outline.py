@@ -148,6 +148,26 @@ class Election:
 
 
 @dataclass(frozen=True, slots=True)
+class Part:
+    """A step or a fault of a written story, by its `position` in that list. `kind` is its action or its fault."""
+
+    position: int
+    name: str
+    kind: str
+    is_cited: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Written:
+    """The parts that are kept of a story that the failing run has played, and that story's own rounds."""
+
+    steps: tuple[Part, ...]
+    faults: tuple[Part, ...]
+    rounds: int
+    has_load: bool
+
+
+@dataclass(frozen=True, slots=True)
 class Outline:
     """Calls, faults and elections, each in order of time. The first election only says which node led at the start.
 
@@ -163,9 +183,14 @@ class Outline:
     writes: tuple[Writes, ...] = ()
     #: Whether only the final phase has noticed the bug. It sees only what the last round has left.
     shows_at_end: bool = False
+    #: If set, the run's own story is played, instead of a retelling of the other fields.
+    written: Written | None = None
 
     @property
     def summary(self) -> str:
+        if (written := self.written) is not None:
+            size = f"{counted(len(written.steps), 'step')} and {counted(len(written.faults), 'fault')}"
+            return f"{size}{' under load' * written.has_load}, as written"
         faults = counted(len(self.faults), "fault") if self.faults else "no fault"
         if self.under_load:
             return f"{faults} under load"

@@ -3,7 +3,7 @@
 Starting a cluster costs more than a story does, so the search takes few, large steps:
 
 1. It tries the drafts in turn, until one shows the bug. If that took several rounds, and the next draft takes one, it
-   prefers the next.
+   prefers the next. A run that was a story is its own first draft.
 2. It drops that story's other writes, calls and faults, or weakens the faults, as long as the bug still shows and time
    is left for the next step.
 3. It repeats the result on fresh clusters. If that is not reliable, it goes back, and then on with the next draft.
@@ -24,7 +24,7 @@ from dataclasses import dataclass, field, replace
 from typing import Generic, TypeVar
 
 from fencepost.evidence import SAMPLE, Evidence, Risk
-from fencepost.replays.reduction.outline import WEAKER, Fault, Outline
+from fencepost.replays.reduction.outline import WEAKER, Fault, Outline, Part
 from fencepost.replays.trial import Shown
 from nemesis.spec import FaultSpec
 
@@ -100,7 +100,7 @@ class Story(Generic[Run]):
     @property
     def sample(self) -> int:
         """The number of fresh clusters that show whether it is reliable."""
-        return LARGE_SAMPLE if self.was_late or self.misses or self.outline.under_load else SAMPLE
+        return LARGE_SAMPLE if self.was_late or self.misses or _has_load(self.outline) else SAMPLE
 
     @property
     def is_reliable(self) -> bool:
@@ -114,7 +114,7 @@ class Story(Generic[Run]):
     def rounds(self) -> int:
         """The rounds that a replay needs on a cluster that can fail. Laplace's rule allows for the small sample."""
         if self.outline.shows_at_end:
-            return 1
+            return usual_rounds(self.outline)
         played = [failure.rounds for failure in self.failures]
         chance = (self.seen + 1) / (sum(played) + 2)
         return max(*played, math.ceil(math.log(TOO_FEW_ROUNDS) / math.log(1 - chance)))
@@ -246,6 +246,10 @@ class _Search(Generic[Run]):
                     self._shown.setdefault(outline, []).append(performance.shown)
 
 
+def _has_load(outline: Outline) -> bool:
+    return outline.under_load if outline.written is None else outline.written.has_load
+
+
 def _control_rounds(story: Story[Run], simpler: Outline) -> int:
     return story.rounds if story.was_late else usual_rounds(simpler)
 
@@ -263,6 +267,8 @@ def rounds_s(outline: Outline) -> float:
 
 def usual_rounds(outline: Outline) -> int:
     """Return the rounds of an outline that has yet to show the bug."""
+    if outline.written is not None:
+        return outline.written.rounds
     if outline.shows_at_end:  # a further round may repair the damage before anything looks for it
         return 1
     return max(rounds_min(outline), int(rounds_s(outline) / (1 + outline.seconds)))
@@ -270,6 +276,9 @@ def usual_rounds(outline: Outline) -> int:
 
 def simplifications(outline: Outline) -> Iterator[tuple[Hashable, str, Outline]]:
     """Yield the part that is changed, a description and the simpler outline; the largest cuts first."""
+    if outline.written is not None:
+        yield from _of_written(outline)
+        return
     faults = outline.faults
     single_writes = tuple(replace(writes, turns=1) for writes in outline.writes if writes.is_answered)
     general = {
@@ -293,13 +302,39 @@ def simplifications(outline: Outline) -> Iterator[tuple[Hashable, str, Outline]]
     yield "writes", "with fewer other writes", replace(outline, writes=single_writes)
 
 
+def _of_written(outline: Outline) -> Iterator[tuple[Hashable, str, Outline]]:
+    written = outline.written
+    assert written is not None
+    retelling = replace(outline, written=None)
+    parts = len(retelling.calls) + len(retelling.writes) + len(retelling.faults)
+    if written.has_load or parts < len(written.steps) + len(written.faults):
+        yield "retold", f"retold as {retelling.summary}", retelling
+    for fault in written.faults:
+        yield fault, f"without {fault.name}, a {fault.kind}", _without_part(outline, fault)
+    for step in reversed(written.steps):
+        if not step.is_cited:
+            yield step, f"without {step.name}", _without_part(outline, step)
+
+
+def _without_part(outline: Outline, part: Part) -> Outline:
+    written = outline.written
+    assert written is not None
+    steps, faults = (tuple(one for one in parts if one is not part) for parts in (written.steps, written.faults))
+    return replace(outline, written=replace(written, steps=steps, faults=faults))
+
+
 def _dropped(outline: Outline) -> Iterator[tuple[str, Outline]]:
+    if outline.written is not None:
+        yield from ((part.kind, _without_part(outline, part)) for part in outline.written.faults)
+        return
     for fault in outline.faults:
         yield fault.spec.fault, outline.without([fault])
 
 
 def weakened(outline: Outline, only: Sequence[Fault] = ()) -> Iterator[tuple[str, Outline]]:
     """Yield the next milder kind of each fault, and the outline with that in its place."""
+    if outline.written is not None:
+        return
     for fault in only or outline.faults:
         if (kind := WEAKER.get(fault.spec.fault)) is not None:
             yield kind, outline.with_spec(fault, FaultSpec(kind, fault.targets))

@@ -24,7 +24,7 @@ from fencepost.diagnosis.clusters import Experiment, diagnose
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.exits import UserError
 from fencepost.replays.driver import try_once
-from fencepost.replays.reduction import reducer, trial_end
+from fencepost.replays.reduction import own_story, reducer, trial_end
 from fencepost.replays.reduction.drafts import Options, drafts
 from fencepost.replays.reduction.failed_drafts import FailedDrafts
 from fencepost.replays.reduction.key_calls import broken_call
@@ -40,6 +40,7 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError, override
 from fencepost.scenario.reproduces import Reproduces
+from fencepost.scenario.story import is_story
 from nemesis import fault_ledger, kinds
 
 logger = logging.getLogger(__name__)
@@ -153,6 +154,9 @@ class Reduction:
         self._diagnosis = diagnosis.name if diagnosis and is_safety(self._finding.claim) else None
         options = _options(original, cluster, self._base)
         self._drafts = drafts(self._finding, cluster, self._base, options)
+        if self._drafts and is_story(self._base):
+            own = own_story.draft(self._base, next(iter(self._drafts.values())), self._finding, cluster.history)
+            self._drafts = {"as written": own, **self._drafts}
         outlines = [draft for name, draft in self._drafts.items() if not self._failed.has(name, draft)]
         if skipped := len(self._drafts) - len(outlines):
             self._say(f"skipping {skipped} of {len(self._drafts)} drafts, which an earlier suite run has tried")
@@ -199,17 +203,21 @@ class Reduction:
         return next(filter(None, found), None)
 
     def _is_shown_by_steps(self, outline: Outline) -> bool:
-        return outline.decisive is not None and is_safety(self._finding.claim)
+        return outline.written is None and outline.decisive is not None and is_safety(self._finding.claim)
 
     def _story(self, outline: Outline, rounds: int) -> Scenario:
         base = self._base
+        if outline.written is not None:
+            return own_story.told(outline.written, base, rounds)
         if self._is_shown_by_steps(outline):  # the other checks need the final phase
             base = replace(base, checks=tuple(filter(proves_itself, base.checks)))
         return retold(outline, base, rounds, releases=is_safety(self._finding.claim))
 
     def _try(self, outline: Outline, rounds: int) -> Trial:
         # Each run has its own seed, so that a story depends on no choice of roles, nor on a simulation's timing.
-        scenario = override(self._story(outline, rounds), seed=self.runs)
+        # But the first run of a written story needs the roles with which it has failed.
+        first_seed = 0 if outline.written is None else self._base.seed
+        scenario = override(self._story(outline, rounds), seed=self.runs or first_seed)
         bug = Reproduces((self._finding.claim,))
         end = None
         if self._is_shown_by_steps(outline):

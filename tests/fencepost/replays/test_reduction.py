@@ -258,6 +258,36 @@ def test_shrink_reduces_a_report_by_role_without_its_run(tmp_path):
     assert (finished.value.code, story.nemesis, story.reproduces.seen) == (0, (), 3)
 
 
+STORY = """
+place: sim
+nodes: 3
+mutant: every-node-grants
+roles: {first: one, second: one, idle: one}
+workload:
+  lease: 30s
+  steps:
+    - {id: own, client: 0, node: first, do: acquire, key: job, needs: granted}
+    - {id: noise, after: nap.healed, client: 2, node: first, do: acquire, key: other}
+    - {id: rival, after: noise, client: 1, node: second, do: acquire, key: job}
+nemesis:
+  - {id: nap, fault: pause, target: idle, after: own, for: 1s}
+checks: [mutual-exclusion]
+"""
+
+
+def test_a_story_is_its_own_first_draft_and_is_shortened_even_if_no_retelling_fails(tmp_path):
+    (tmp_path / "s.yaml").write_text(STORY)
+    plan, said = load(tmp_path / "s.yaml"), []
+    run = failing_run(plan, tmp_path)
+    reduction = stored.Reduction(plan, stored.violation(run.results, "mutual-exclusion"), math.inf, said.append)
+    with mock.patch.object(stored, "retold", return_value=replace(plan, mutant=None)):
+        story = reduction.of(run.folder, tmp_path, lambda: tmp_path / "story")
+    assert said[0].endswith("as written: reproduced")
+    small = load(story.outcome.folder.repro)
+    assert [(step.id, step.after) for step in small.workload.steps] == [("own", ()), ("rival", ("own",))]
+    assert (small.nemesis, story.is_reliable) == ((), True)
+
+
 def test_another_bug_does_not_end_the_rounds_of_a_replay(tmp_path):
     (outline,) = OUTLINE.with_leader_cut_off_first()
     story = retold(
