@@ -34,6 +34,9 @@ SESSION_S_MAX = 600
 #: Every wait for an expiry grows by this factor.
 EXPIRY_FACTOR_MAX = 10
 
+#: The longest lease that a test accepts.
+MIN_LEASE_S_MAX = 120
+
 
 class PromiseError(ValueError):
     """A promise has an unknown name or an invalid value. The message lists the valid ones."""
@@ -65,6 +68,7 @@ class Promises:
       request renews it ("per-connection"), or none ("per-lock"). None: not declared, which is judged like "per-lock".
     - `on_disconnect`: when a connection closes, the server "ends" its session, or "keeps" it until its timeout.
       None: not declared, which is judged like "ends".
+    - `min_lease_s`: the shortest lease that the lock grants, in seconds. None: any.
     """
 
     tokens: Tokens = "none"
@@ -83,6 +87,7 @@ class Promises:
     on_loss: OnLoss | None = None
     session: Session | None = None
     on_disconnect: OnDisconnect | None = None
+    min_lease_s: float | None = None
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -104,6 +109,9 @@ class Promises:
         factor = self.expiry_factor
         if factor is not None and (type(factor) not in (int, float) or not 1 <= factor <= EXPIRY_FACTOR_MAX):
             raise PromiseError(f"expiry_factor is {factor!r}; expected a number from 1 to {EXPIRY_FACTOR_MAX}")
+        shortest = self.min_lease_s
+        if shortest is not None and (type(shortest) not in (int, float) or not 0 < shortest <= MIN_LEASE_S_MAX):
+            raise PromiseError(f"min_lease_s is {shortest!r}; expected seconds, above 0 and up to {MIN_LEASE_S_MAX}")
         if self.clock is not None:
             _one_of("clock", self.clock, get_args(Clock))
         if self.connects_to is not None:

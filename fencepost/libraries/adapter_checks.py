@@ -11,6 +11,7 @@ restarted between the checks that need a lease to outlast them and those that wa
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
@@ -28,7 +29,7 @@ from cluster.libraries.clients import LibraryClient, LibraryClients
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
 from fencepost.libraries.checked_calls import CallLog, CheckedCall
 
-#: The lease for checks that wait for an expiry. Servers such as etcd allow no shorter one.
+#: The lease for checks that wait for an expiry, unless the lock declares a longer minimum. etcd allows no shorter one.
 SHORT_LEASE_S = 3.0
 LONG_LEASE_S = 30.0
 #: A lock that outlives its lease by this much is considered not to expire.
@@ -82,8 +83,13 @@ class CheckResult:
     calls: tuple[CheckedCall, ...] = ()
 
 
+def _short_lease_s(adapter: Adapter, wanted_s: float) -> float:
+    return max(wanted_s, math.ceil(adapter.promises.get("min_lease_s") or 0))
+
+
 def first_lease_s(adapter: Adapter, short_lease_s: float = SHORT_LEASE_S) -> float:
     """Return the lease of the first checks. A candidate may have to wait for its predecessor's lease to expire."""
+    short_lease_s = _short_lease_s(adapter, short_lease_s)
     return short_lease_s if adapter.form == "election" else max(LONG_LEASE_S, short_lease_s)
 
 
@@ -104,7 +110,7 @@ class AdapterChecks:
         self._timely = "timely" not in self._unpromised and not clients.adapter.makes_locks
         self._ignores_wait = False
         self._election = clients.adapter.form == "election"
-        self._short_s = short_lease_s
+        self._short_s = _short_lease_s(clients.adapter, short_lease_s)
         self._lease_s = first_lease_s(clients.adapter, short_lease_s)
         self._keys = 0
         self._log = CallLog()

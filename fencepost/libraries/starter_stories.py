@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import re
 from collections.abc import Sequence
@@ -10,6 +11,7 @@ from pathlib import Path
 import jinja2
 import yaml
 
+from checker import Promises
 from checker.claims import acquire_timeouts
 from cluster.places.base import Capability
 from cluster.systems.files import Files
@@ -17,6 +19,7 @@ from fencepost import command_hints
 from fencepost.exits import UserError
 from fencepost.libraries.starter_files import TEMPLATES, Skeleton, write_new
 from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.scenario.lock_test import default_lease_ms
 from fencepost.store.layout import folder_name
 from nemesis import roles
 
@@ -24,6 +27,8 @@ from nemesis import roles
 STORIES = ("kill-leader", "deposed-leader", "restart-all", "crash-under-load", "kill-holder")
 #: With fewer nodes, those that remain without the leader are no majority.
 CLUSTER_NODES_MIN = 3
+#: Longer than a failover or a restart.
+LONG_S = 60
 
 
 def write(name: str | None, folder: Path, lock: Scenario | None, compose: Sequence[Path] = ()) -> Skeleton:
@@ -73,7 +78,7 @@ def _leader_role(lock: Scenario) -> str:
 def _values(lock: Scenario | None) -> dict[str, object]:
     answered = ", retry: 20s, needs: answered"
     if lock is None:
-        return {"leader": roles.LEADER, "answered": answered, "expires": True}
+        return {"leader": roles.LEADER, "answered": answered, "expires": True} | _durations(Promises())
     promises = adapters.promises(lock)
     return {
         "leader": _leader_role(lock),
@@ -81,7 +86,14 @@ def _values(lock: Scenario | None) -> dict[str, object]:
         # An acquire without a timeout may block for as long as the lock is held, so no answer can be required.
         "answered": answered if acquire_timeouts.CLAIM in lock.checks else "",
         "expires": promises is None or promises.lease != "never",
-    }
+    } | _durations(promises or Promises())
+
+
+def _durations(promises: Promises) -> dict[str, object]:
+    """Return the stories' short and long lease, and the time within which a short one must end."""
+    short_s = default_lease_ms(promises.min_lease_s) // 1000
+    expiry_s = math.ceil(short_s * (promises.expiry_factor or 1))
+    return {"short": f"{short_s}s", "long": f"{max(LONG_S, short_s)}s", "within": f"{max(LONG_S, 2 * expiry_s)}s"}
 
 
 def _library_fields(lock: Scenario, folder: Path, compose: Sequence[Path]) -> str:

@@ -11,7 +11,7 @@ from cluster.places.networks.selection import PROXIES
 from cluster.systems.base import node_counts
 from fencepost.exits import UserError
 from fencepost.scenario import Expectation, Scenario, adapters
-from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.lock_test import LEASE_MS, LockTestSpec, default_lease_ms
 
 #: How long cases wait for a session to expire if the adapter declares no timeout.
 SESSION_S = 10.0
@@ -86,6 +86,13 @@ def subject_of(scenario: Scenario) -> LockUnderTest:
     assert promises is not None
     if promises.permits > PERMITS_MAX:
         raise UserError(f"{adapter.name} has {promises.permits} permits; configure at most {PERMITS_MAX} for the test")
+    if test.lease_ms == LEASE_MS:
+        test = replace(test, lease_ms=default_lease_ms(promises.min_lease_s))
+    elif test.lease_ms < 1000 * (promises.min_lease_s or 0):
+        raise UserError(
+            f"a lease of {test.lease_ms / 1000:g}s is too short for {adapter.name}, whose `min_lease_s` is"
+            f" {promises.min_lease_s:g}; omit the lease, or use a longer one"
+        )
     return LockUnderTest(adapter, promises, smallest(replace(scenario, test=None, expect=Expectation())), test)
 
 

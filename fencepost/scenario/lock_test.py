@@ -119,6 +119,11 @@ class LockTestSpec:
         return plain if self.explore is None else {**plain, "explore": self.explore.to_dict()}
 
 
+def default_lease_ms(min_lease_s: float | None) -> int:
+    """Return the lease for a lock that declares this shortest one, unless the user asks for another."""
+    return max(LEASE_MS, 1000 * math.ceil(min_lease_s or 0))
+
+
 def request_slug(request: str) -> str:
     """Return a request as it stands in the names of cases: `EVAL-627b-2` for `EVAL 627b #2`."""
     return re.sub(r"\W+", "-", request).strip("-")

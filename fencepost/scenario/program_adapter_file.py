@@ -230,6 +230,7 @@ def _promises(item: Item) -> dict[str, Any]:
         "survives": _some_of(promises.EVERYTHING),
         "permits": lambda one: one.integer(1, promises.PERMITS_MAX),
         "session_timeout_s": lambda one: one.number() or one.text("seconds"),  # Promises checks the range
+        "min_lease_s": lambda one: one.number() or one.text("seconds"),
         "expiry_factor": lambda one: one.number() or one.text("a factor"),
         "clock": one_of(get_args(promises.Clock)),
         "connects_to": one_of(get_args(promises.ConnectsTo)),

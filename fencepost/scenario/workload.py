@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TypeVar
@@ -9,7 +10,8 @@ from typing import TypeVar
 from cluster import quantities
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.quantities import NS_PER_MS
-from fencepost.scenario.lock_test import LEASE_MS
+from fencepost.scenario import adapters
+from fencepost.scenario.lock_test import LEASE_MS, default_lease_ms
 from fencepost.scenario.steps import CLIENTS_MAX, completed, read_steps
 from fencepost.scenario.steps import REPEAT_FIELDS as REPEAT_FIELDS
 from fencepost.scenario.steps import STEP_FIELDS as STEP_FIELDS
@@ -70,6 +72,9 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
     if steps is None and ("load" in fields or item.document.broken(f"{item.path}.steps")):
         steps = ()
     implied = PLACEHOLDER if steps is None else implied_by(steps, load)
+    min_lease_s = _min_lease_s(adapter)
+    if steps is not None and min_lease_s and implied.lease_ms < 1000 * min_lease_s:
+        implied = replace(implied, lease_ms=default_lease_ms(min_lease_s))
 
     def need(name: str, parse: Callable[[Item], T], default: T, remedy: str) -> T:
         return fields.need(name, parse, default, remedy) if steps is None else fields.get(name, parse, default)
@@ -104,7 +109,23 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
         host_names=fields.get("host_names", Item.boolean, False),
         latency_ms=fields.get("latency", value_parsers.duration_ms, 0),
     )
+    _check_leases(item, spec, min_lease_s)
     return spec if steps is None else replace(spec, steps=completed(spec))
+
+
+def _min_lease_s(adapter: Adapter | None) -> float:
+    return 0 if adapter is None else adapters.promised(adapter).min_lease_s or 0
+
+
+def _check_leases(item: Item, spec: WorkloadSpec, min_lease_s: float) -> None:
+    """Report each lease that the lock would refuse, or lengthen so that it seems to expire late."""
+    leases_ms = {f"{item.path}.lease": spec.lease_ms}
+    for position, step in enumerate(spec.steps or ()):
+        leases_ms[f"{item.path}.steps[{position}].lease"] = dict(step.value).get("lease_ms", math.inf)
+    for path, lease_ms in leases_ms.items():
+        if lease_ms < 1000 * min_lease_s and not item.document.broken(path):
+            found = f"a lease of {quantities.format_duration(lease_ms * NS_PER_MS)}"
+            item.document.add_problem(path, found, f"at least {min_lease_s:g}s, the adapter's `min_lease_s`")
 
 
 def implied_by(steps: Sequence[Step], load: int = 0) -> WorkloadSpec:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 
 from checker.bounds import LATE_S
@@ -66,8 +67,12 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
         script.take_over()
         script.give_back(OWN)
         yield script.case("renewals", NO_FAULT, "the holder renews its lease three times, and then lets it expire")
-    for name, lease_s in (("fractional-lease", int(subject.lease_s) - 0.05), ("subsecond-lease", 0.5)):
-        script = Script(subject)
+    shortest_s = subject.promises.min_lease_s or 0
+    fractional_s = max(int(subject.lease_s), math.ceil(shortest_s + 0.05)) - 0.05
+    for name, lease_s in (("fractional-lease", fractional_s), ("subsecond-lease", 0.5)):
+        if lease_s < shortest_s:
+            continue
+        script = Script(subject, lease_s)
         contention_cases.connect(script, [RIVAL])
         key = KEY if subject.promises.permits > 1 else "k4"  # the ending's lease differs, and a key may have only one
         script.acquire(OWN, VICTIM, lease_s=lease_s, key=key)
