@@ -304,7 +304,7 @@ class Scheduler:
                 self._used_a_cluster = True
                 clusters += 1
         for job in (one for one in jobs if not one.on_cluster):
-            if not self._load.has_room(len(running) - clusters, clusters):
+            if not self._load.has_room(len(running) - clusters, clusters, urgent=_is_awaited(job)):
                 return
             if is_free(job):
                 self._load.starting.add(job.case.name)
@@ -353,6 +353,10 @@ class Scheduler:
             async with shared_launcher(fork=False, trace=True):
                 case = basic_check_cases.case(self._subject, check.name, check.answer)
                 self._state.log.add_repeated_check(check.answer.tried, await self._executor.run(case))
+
+
+def _is_awaited(job: Job) -> bool:
+    return job.value is Value.URGENT and job.question is None
 
 
 def _need_shared_server(jobs: Iterable[Job]) -> bool:

@@ -7,7 +7,8 @@ own processes would. Under a CPU quota, no more is idle than the quota leaves.
    when no core is idle.
 2. Request cases get what the clusters leave. They mostly wait, and need the CPU when they start. So only a few start at
    once, and more are added while nothing lacks CPU.
-3. Other programs may keep the machine busy indefinitely, so a minimum of each runs anyway.
+3. Other programs may keep the machine busy indefinitely, so a minimum of each runs anyway. Beside a user's own cluster
+   that is one case at work. Those that wait for a lease to end cost nothing, so their waits may overlap.
 """
 
 from __future__ import annotations
@@ -48,6 +49,8 @@ HEADROOM = 0.2
 SATURATED = 0.05
 #: For how long idle time is measured. A cluster needs longer than a case, because it is idle during each election.
 CASE_WINDOW_S, CLUSTER_WINDOW_S = 1, 15
+#: Cases only wait while, over the last CASE_WINDOW_S, they have had fewer calls in progress than this on average.
+WAITING_CALLS = 0.25
 #: After a saturation no cluster is added for this long, since each wrong guess costs a start.
 BACKOFF_S = 120
 
@@ -154,6 +157,9 @@ class Load:
         self._now_s = 0.0
         #: The names of the cases whose clients have not started yet.
         self.starting: set[str] = set()
+        #: The case and the process of each call in progress that was not asked to wait, and their recent mean number.
+        self._calls: set[tuple[str, int | str]] = set()
+        self._calls_mean = 0.0
         self._entrance = asyncio.Lock()
         self._users = 0
 
@@ -169,12 +175,17 @@ class Load:
         self._calm = time() - before_s < self._tick_s + TICK_S and time() - self._starved_s > CALM_S
         self._rested = process_time() - used_s < (time() - before_s) * OWN_CORES
         self._now_s = time()
+        weight = 1 - math.exp((before_s - self._now_s) / CASE_WINDOW_S)
+        self._calls_mean += weight * (len(self._calls) - self._calls_mean)
         if (idle := self._meter.read(self._now_s)) is not None:
             self._idle_cores = idle
             self._spare_bytes = _free_bytes()
 
-    def has_room(self, cases: int, clusters: int) -> bool:
-        """Return whether a case without a cluster of its own may join the `cases` and `clusters` that run."""
+    def has_room(self, cases: int, clusters: int, *, urgent: bool = False) -> bool:
+        """Return whether a case without a cluster of its own may join the `cases` and `clusters` that run.
+
+        The `urgent` cases are few, and a test cannot go on without them, so they overlap even on a busy machine.
+        """
         if self.dask is not None:
             clusters = 0  # they run on other machines
         has_idle_cpu = self._idle_cores >= HEADROOM * self._cores
@@ -182,13 +193,19 @@ class Load:
             return False
         if cases and self._spare_bytes < (1 + len(self.starting)) * CASE_BYTES:
             return False
+        if urgent and not self._light and self._calls_mean < 1:
+            return True
         # The events of the cases show a lack of CPU only in their own clients and in a shipped server.
         sees_all = self._light and not clusters
         if self._calm and self._rested and (sees_all or has_idle_cpu):
             return True
         if clusters and not self._light:
-            return cases == 0
+            return cases == 0 or (self._calm and self._cases_only_wait and cases < self._minimum)
         return cases < max(self._cores, self._minimum // (1 + clusters))
+
+    @property
+    def _cases_only_wait(self) -> bool:
+        return not self.starting and self._calls_mean < WAITING_CALLS
 
     def _starts_max(self, *, has_idle_cpu: bool) -> int:
         """Return how many cases may be starting at once."""
@@ -235,6 +252,7 @@ class Load:
         invoked: dict[int | str, int] = {}
         faulted = overwhelmed = False
         self._spare_bytes -= CASE_BYTES
+        self._calls_mean += 1  # its first calls are about to come
 
         def overwhelm() -> None:
             nonlocal overwhelmed
@@ -255,10 +273,17 @@ class Load:
                     overwhelm()
             elif event.type == "invoke":
                 invoked[event.process] = event.time
-            elif timed_out(event) and not faulted:
-                overwhelm()
+                if not (event.value or {}).get("wait_ms"):
+                    self._calls.add((name, event.process))
+            else:
+                self._calls.discard((name, event.process))
+                if timed_out(event) and not faulted:
+                    overwhelm()
 
-        yield observe
+        try:
+            yield observe
+        finally:
+            self._calls -= {(name, process) for process in invoked}
         self._minimum = min(self._share, self._minimum + (not overwhelmed))
 
     @contextlib.asynccontextmanager

@@ -88,6 +88,30 @@ def test_on_a_users_own_service_request_cases_get_only_the_cpu_that_is_left(meas
     assert most(idle, 2) == most(idle, 0) > most(saturated, 0) > most(saturated, 2) == 1
 
 
+@pytest.mark.parametrize(("wait_ms", "answered", "joins"), [(0, True, True), (9000, False, True), (0, False, False)])
+def test_beside_a_cluster_another_case_starts_only_while_the_others_wait(monkeypatch, wait_ms, answered, joins):
+    async def rooms():
+        gate, forever, found = load.Load(), asyncio.create_task(asyncio.Event().wait()), []
+        with gate.watching("case") as observe:
+            observe(Event(1, 0, 0, "invoke", "acquire", value={"wait_ms": wait_ms}))
+            if answered:
+                observe(Event(2, 0, 0, "ok", "acquire"))
+            for _ in range(100):
+                await gate.wait([forever])
+                found.append(gate.has_room(1, 1))
+        return found[0], found[-1]
+
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
+    monkeypatch.setattr(load, "_idle_s", lambda: 0)
+    with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
+        assert runner.run(rooms()) == (False, joins)
+
+
+def test_urgent_cases_overlap_even_while_a_users_own_nodes_lack_cpu(measured):
+    gate = measured(Event(0, 0, NEMESIS, "info", BUSY, value={"ms": 900, "node": "n1"}), light=False)
+    assert most(gate.has_room, 1, urgent=True) > most(gate.has_room, 1) == 1
+
+
 def test_a_users_own_service_gets_one_new_case_at_a_time(measured):
     gates = [measured(idle=1, light=light) for light in (True, False)]
     for gate in gates:
