@@ -113,6 +113,27 @@ def test_holders_at_a_node_that_is_away_only_renew_and_check():
     assert not [one for one in grants(history, 5, 20) if one.process == 6]
 
 
+@pytest.mark.parametrize("call", ["lost", "renew"])
+def test_a_holder_at_a_node_that_is_away_asks_again_once_its_lock_has_been_taken_over(call):
+    service, spec = LockService(0), replace(SPEC, asks=(call,), lease_ms=3000)
+    load = Walked(spec, lambda load, now: S < now < 2 * S and load.avoid(["n1"]))
+    load.next_ns, read_back = 6 * S, load.read_back
+    load.read_back = lambda _: read_back(NODES[1:])
+
+    def respond(asked, now):
+        if asked.op.f == "lost":
+            return MS, Outcome("fail", error="held")
+        if asked.op.f == "renew" or (asked.node == "n1" and now > S):
+            return 100 * MS, Outcome("info", error="timeout")
+        return service(asked, now)
+
+    history = load.history(respond)
+    old = {one.key for one in grants(history, 0, 1) if one.node == "n1"}
+    taken_s = {one.key: one.time / S for one in grants(history, 6, 9) if one.key in old}
+    asked = [one for one in invokes(history) if one.f == call and one.node == "n1" and one.key in taken_s]
+    assert any(0 <= one.time / S - taken_s[one.key] < 1.5 for one in asked)
+
+
 def test_the_clients_of_a_dead_node_keep_calling_without_spinning():
     service = LockService(0)
     history = history_of(

@@ -17,7 +17,9 @@ from workloads.behaviours.key_ledger import KeyLedger
 from workloads.behaviours.steady_client import RETRY_NS, Client, Hold, Request
 
 #: The names of a read-back's calls.
-MUST_BE_HELD, MUST_BE_FREE = QUESTIONS = "must-be-held", "must-be-free"
+MUST_BE_HELD, MUST_BE_FREE, TAKE_OVER = QUESTIONS = "must-be-held", "must-be-free", "take-over"
+#: How many expired locks one read-back takes over.
+TAKEOVERS_MAX = 4
 #: The share of the free keys that enter the ledger again after their question.
 REUSED_SHARE = 0.2
 
@@ -29,6 +31,8 @@ class ReadBack:
         self.queues: defaultdict[str | None, list[Request]] = defaultdict(list)
         #: The waits that the lock has been seen to end with a refusal. Any other may last until the holder releases.
         self.limited_ms: set[int] = set()
+        #: The keys that have yet to be taken over.
+        self.expired: set[str] = set()
 
     def ask(self, nodes: Sequence[str]) -> None:
         for key in self._ledger.free(nodes):
@@ -37,6 +41,11 @@ class ReadBack:
             for node in self._ledger.nodes_to_ask(key, nodes):
                 # First, because they write little, and the newest first, which the last fault has most likely hit.
                 self.queues[node].insert(0, Request(key, step=MUST_BE_HELD))
+
+    def take_over(self, keys: Sequence[str], nodes: Sequence[str]) -> None:
+        self.expired = set(keys[-TAKEOVERS_MAX:])
+        for key in keys[-TAKEOVERS_MAX:]:
+            self.queues[self._draws.choice(nodes)].append(Request(key, step=TAKE_OVER))
 
     def drop_questions(self, nodes: Iterable[str | None]) -> None:
         for node in nodes:
@@ -61,6 +70,8 @@ class ReadBack:
         """Ask again for a key that must be free, and return whether it is suspect."""
         self.limited_ms.add(request.wait_ms)
         self._ledger.note_refusal(request.key, str(node))
+        if request.step == TAKE_OVER and request.refusals < REFUSALS_MIN:  # an election may have extended the lease
+            self.queues[node].append(replace(request, at_ns=now + RETRY_NS, refusals=request.refusals + 1))
         if request.step != MUST_BE_FREE or not self._ledger.is_free(request.key):
             return False
         if request.refusals >= REFUSALS_MIN:  # a node that has just returned may need a moment
@@ -73,6 +84,8 @@ class ReadBack:
             return self._ledger.is_held(request.key)
         if request.step == MUST_BE_FREE:
             return self._ledger.is_free(request.key)
+        if request.step == TAKE_OVER:
+            return request.key in self.expired and not ending
         return not (ending or request.key in self._ledger.unknown)
 
     def _may_make(self, client: Client, request: Request) -> bool:

@@ -9,7 +9,8 @@ So here a key is dropped at its first error. The clients have two roles:
 - *Rivals* contend for `keys` keys. If `hold` outlasts the lease, they also play `lease_scripts`.
 
 A walk of faults orders a `read_back` in each epoch. Without a walk, a node is asked when its silence ends. The final
-phase demands the suspect keys.
+phase demands the suspect keys. A read-back also *takes over* the locks whose fixed leases have ended while their
+holders' node is away. Those holders then check and renew again, since only now would a yes be wrong.
 
 With `overrun`, writers abandon that share of their kept locks, one each at most, so that a later run can demand them.
 They also leave that share of their failed releases at that, as most applications do, instead of repeating them.
@@ -40,7 +41,7 @@ from checker.operations import LOST
 from workloads.behaviours.key_ledger import KeyLedger
 from workloads.behaviours.lease_scripts import CAST, GAP_NS, WAITER, LeaseScripts
 from workloads.behaviours.node_activity import NodeActivity
-from workloads.behaviours.read_back import MUST_BE_FREE, ReadBack
+from workloads.behaviours.read_back import MUST_BE_FREE, MUST_BE_HELD, TAKE_OVER, ReadBack
 from workloads.behaviours.steady_client import KEPT_MAX, RETRY_NS, Client, Hold, Request
 from workloads.generators.client_state_machine import NS_PER_MS, OBSERVATIONS, names
 from workloads.generators.generator import Answer, Context, Generator, Op, Wait
@@ -134,11 +135,13 @@ class Steady:
     def read_back(self, nodes: Sequence[str]) -> None:
         self._read_back.drop_questions(self._nodes)
         self._ask(nodes)
+        self._read_back.take_over([hold.key for hold in self._stranded()], nodes)
         self.ledger.next_epoch(nodes)
 
     @property
     def is_reading(self) -> bool:
-        return self._read_back.awaits_answers(self._clients)
+        has_taken_over = any(hold.is_takeover for client in self._clients for hold in client.holds)
+        return has_taken_over or self._read_back.awaits_answers(self._clients)
 
     def waiter(self) -> int | None:
         latest_ns = max(client.called_ns for client in self._clients)
@@ -242,6 +245,24 @@ class Steady:
                 hold.check_is_due = LOST in self._spec.asks
         self._wake()
 
+    def _stranded(self) -> list[Hold]:
+        """Return the locks whose lease has ended, and whose holders can ask only a node that is away."""
+        if not (self._trusts_leases and self._scripts and self._spec.asks):
+            return []
+        now = max(client.called_ns for client in self._clients)
+        holds = (hold for client in self._clients if client.node in self._away for hold in client.holds)
+        return [hold for hold in holds if not hold.releases and hold.asked_ns + self._lease_ns < now]
+
+    def _take_over(self, earlier: Hold, hold: Hold) -> None:
+        """Keep a stranded lock's new grant for as long as its former holder needs to ask about it."""
+        self._read_back.expired.discard(hold.key)
+        hold.is_takeover = True
+        hold.release_ns = earlier.release_ns = hold.granted_ns + self._lease_ns // 2
+        earlier.is_tracked = False
+        earlier.check_is_due = LOST in self._spec.asks
+        earlier.renew_ns = hold.granted_ns + RETRY_NS if "renew" in self._spec.asks else None  # it may hang
+        self._wake()
+
     def _refused(self, client: Client, request: Request, now: int) -> None:
         left_ms = request.wait_ms - (now + IDLE_NS - client.called_ns) // NS_PER_MS
         if left_ms > 0 and request.key not in self._contended:  # a script polls a lock that cannot wait
@@ -336,7 +357,10 @@ class Steady:
 
     def _granted(self, client: Client, request: Request, hold: Hold) -> None:
         client.awaited = client.awaited and hold.asked_ns < self._end_ns
-        if self.ledger.is_held(hold.key):  # both release at once, so that a witness can examine the key
+        stranded = self._stranded() if request.step in (TAKE_OVER, MUST_BE_HELD) else ()
+        if overtaken := next((other for other in stranded if other.key == hold.key), None):
+            self._take_over(overtaken, hold)
+        elif self.ledger.is_held(hold.key):  # both release at once, so that a witness can examine the key
             for earlier in filter(None, (other.hold_of(hold.key) for other in self._clients)):
                 is_leased = hold.granted_ns < min(earlier.release_ns, earlier.asked_ns + self._lease_ns)
                 self.has_suspect |= is_leased and self._trusts_leases

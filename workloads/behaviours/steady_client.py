@@ -30,6 +30,8 @@ class Hold:
     #: Whether the ledger enters its key as free after the release.
     is_tracked: bool = False
     releases: int = 0
+    #: Whether the lock's former holder is being asked about it.
+    is_takeover: bool = False
 
 
 @dataclass(frozen=True, slots=True)
