@@ -36,6 +36,7 @@ SPENT_WAIT = "a lease that starts before the wait"
 UNREPLICATED = "an unreplicated grant"
 CHECK_THEN_ACT = "check then act"
 NO_HEARTBEAT = "a session without a heartbeat"
+FAILING_OPEN = "failing open"
 UNWRITTEN = "a grant without a write"
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
@@ -361,7 +362,7 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "an election that ends silently": _silent_election,
     "no local deadline": _no_deadline,
     UNWRITTEN: _grant_without_write,
-    "failing open": _failing_open,
+    FAILING_OPEN: _failing_open,
     "blind retry": _blind_retry,
     "a token drawn outside the lock": _token_outside_lock,
     "a deleted lock file": _deleted_file,

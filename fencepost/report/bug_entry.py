@@ -30,8 +30,8 @@ from fencepost.terminal_escaping import escape_controls, indented
 FILE = "bugs.json"
 #: The columns of a summary.
 WIDTH = 100
-#: The columns that a number and a label leave to a line of a log.
-LOG_WIDTH = WIDTH - 11
+#: A summary has this much of a log line, which is about two of its own lines.
+LOG_CHARACTERS_MAX = 170
 #: The labels of the rows that are code or commands, and so are never wrapped.
 VERBATIM = ("", "Before", "Logs", "Stack", "Rerun", "Docs", "Calls", "Report", "Bisect", "Replay")
 #: The lines of `Where` beside the place and its code, in a summary without `-v`.
@@ -194,7 +194,7 @@ class BugEntry:
                 lines = wrapped(label + time + gap, _BEFORE_UNIT.sub(_NO_BREAK, fact), width)
                 yield from (line.replace(_NO_BREAK, " ") for line in lines)
             elif text in self.logs and not verbose:
-                yield indented(label + log_lines.shortened(text, LOG_WIDTH))
+                yield from wrapped(label, log_lines.shortened(text, LOG_CHARACTERS_MAX), width)
             elif self.is_code(name):
                 yield indented(label + text)
             else:

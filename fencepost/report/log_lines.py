@@ -21,11 +21,14 @@ _GAP = "  "
 _JSON_FIELD = re.compile(r'"([\w@.-]+)": ?"((?:[^"\\]|\\.)*)')
 _LOGFMT_FIELD = re.compile(r'(?:^| )([\w@.-]+)=(?:"((?:[^"\\]|\\.)*)"|(\S*))')
 _LOGFMT = re.compile(r"\w+=\S.*\b(msg|message)=|(msg|message)=")
-_LEADING_TIME = re.compile(r"^ *(\[\d+] )?\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +")
+#: The first form is that of Redis.
+_LEADING_TIME = re.compile(
+    r"^\d+:[CMSX] \d\d \w{3} \d{4} [\d:.]+ |^ *(\[\d+] )?\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +"
+)
 _JAVA_PACKAGE = re.compile(r"(?<!\S)(?:[a-z]\w*\.){2,}(?=[A-Z])")
 _PARAMETER = re.compile(r"[\w.+/-]*\d[\w.+/-]*")
 _LEVEL = r"^[{0}](  |\d{{4}} )|\b[{0}] \| |\b({1})\b|(?i:\[({1})]|\blevel=({1})\b)"
-_WARNING = re.compile(_LEVEL.format("W", "WARN|WARNING|WRN"))
+_WARNING = re.compile(_LEVEL.format("W", "WARN|WARNING|WRN") + r"|(^|\.\d{3} )# ")
 _ERROR = re.compile(_LEVEL.format("EFC", "ERROR|ERR|FATAL|FTL|PANIC|CRIT|CRITICAL") + r"|^panic: ")
 _ERROR_FIELD = re.compile(r"\berr(or)?=.*")
 

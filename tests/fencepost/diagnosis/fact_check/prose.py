@@ -30,7 +30,7 @@ class Reader:
         self._parts = {
             "client": r"client (\d+)",
             "call": r"(acquire|release|renewal|renew|inspect|grant|check of its lock|`held` check)",
-            "lock": r"(?:the lock|lock \S+|[\w-]*k\d+)",
+            "lock": r"(?:the lock|lock \S+|[\w-]*k\d+|k\b)",
             "time": r"([\d.]+ m?s)",
             "node": f"({node})",
             "server": f"(?:({node})|the cluster)",

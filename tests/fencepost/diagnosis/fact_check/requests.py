@@ -153,6 +153,9 @@ CLAUSES = {
     "sent {request}, after the lock had changed hands": lambda run, name: any(
         changed_hands(run, one["client"].removeprefix("client-"), seconds(one)) for one in run.sent(name=name)
     ),
+    r"went on after {request} got the reply (\w+)": lambda run, name, reply: [
+        call for call in run.on_lock if _is_last(run, call, name, reply)
+    ],
     "went on after {request} was refused": that(_was_refused),
     r"went on after (\w+) returned False": lambda run, name: any(stack[0][2] == name for *_, stack in run.traces),
     "removed the file that {client}'s acquire had opened": lambda run, client: (

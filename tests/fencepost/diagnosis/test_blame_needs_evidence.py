@@ -1,0 +1,161 @@
+"""An entry has the evidence of its run, and blames a server or a client only if that tells them apart."""
+
+import json
+from dataclasses import replace
+
+import msgspec
+import pytest
+
+import checker
+from checker import Options, Promises
+from cluster.wire.log import Record
+from fencepost.diagnosis import culprit
+from fencepost.diagnosis.blame import Blame
+from fencepost.report import run_entries
+from fencepost.report.bug_entry import CLIENT, SERVER
+from fencepost.report.descriptions import Recorded
+from fencepost.report.history_view import HistoryView
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results import bug_report
+from tests.fencepost.diagnosis import fact_check
+from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing, finding_of
+
+S = 10**9
+PACKAGE, SERVER_2 = (
+    {"kind": "package", "name": "driver", "version": "1.1"},
+    {"kind": "server", "name": "srv", "version": "srv 2.0"},
+)
+
+
+@pytest.fixture
+def folder(tmp_path):
+    """The directory of a run of a user's adapter."""
+    versions = {"subject": PACKAGE, "components": [PACKAGE, SERVER_2], "library": {"name": "mine", "shipped": False}}
+    RunFolder(tmp_path).versions.write_text(json.dumps(versions))
+    return RunFolder(tmp_path)
+
+
+def described(finding, run, folder, promises=PINNED, wire=()):
+    """Return the entry, which the independent test has found true, and a function that tests a changed one."""
+    view = HistoryView.of(run.events, Options(promises=promises))
+    entry = run_entries.entry_of(Recorded(finding, view, wire, folder))
+    late = finding.details.late_renewal
+    cited = [one.index for one in finding.operations] + [late] * (late is not None)
+    raw = fact_check.Run(msgspec.to_builtins(run.events), msgspec.to_builtins(wire), cited, promises=promises.to_dict())
+
+    def check(one):
+        fact_check.check(msgspec.to_builtins(replace(one, diagram=None)), raw)
+
+    check(entry)
+    return entry, check
+
+
+def short_grant(at_s, client, lease_s=3):
+    return call(at_s, client, f"acquire lease_ms={lease_s * 1000}", "ok")
+
+
+def refusals(client, *times_s):
+    return [line for at_s in times_s for line in call(at_s, client, "acquire lease_ms=3000", "fail held")]
+
+
+@pytest.mark.parametrize(("reply", "at_fault"), [(None, ""), ("200", SERVER), ("500", CLIENT)])
+def test_a_node_without_a_majority_is_blamed_only_for_its_recorded_reply(folder, reply, at_fault):
+    renewal = call(9, 1, "renew lease_ms=3000", "ok")
+    run = history(
+        leader(0, "n1"), short_grant(1, 1), fault("partition", "n1", 2), leader(4, "n2"), short_grant(8, 2), renewal
+    )
+    wire = [Record(0, 8_997_000_000, "request", "client-1", "n1", 1, "PUT")]
+    wire.append(Record(1, 8_998_000_000, "reply", "client-1", "n1", 1, reply, 0))
+    entry, _ = described(finding_of(run, "mutual-exclusion", PINNED), run, folder, wire=wire if reply else ())
+    assert entry.at_fault == at_fault
+    assert bool(entry.fix) == bool(at_fault)
+    title = bug_report.title(folder, entry).partition(": ")[0]
+    assert ("driver 1.1" in title, "srv 2.0" in title) == (at_fault != SERVER, at_fault != CLIENT)
+
+
+@pytest.mark.parametrize("evidence", ["grant", "control-lock"])
+def test_a_grant_that_was_still_alive_is_not_called_lost(folder, evidence):
+    run = history(*FAILOVER, call(9.5, 3, "release", "ok"), refusals(2, 10))
+    finding = finding_of(run, "mutual-exclusion", PINNED)
+    entry, _ = described(replace(finding, data={**finding.data, "witness": {"evidence": evidence}}), run, folder)
+    assert entry.diagnosis == "lost grant", "bug IDs and stored scenarios depend on it"
+    assert (entry.sentence.startswith("Lost"), bool(entry.cause)) == (evidence != "grant",) * 2
+
+
+@pytest.mark.parametrize(
+    ("faults", "at_fault", "has_cause"),
+    [
+        (fault("kill", "n1 n2 n3", 2, 3), SERVER, False),
+        (fault("clock", "n1", 2, clock="wall", jump=-3600 * S), SERVER, True),
+        (fault("clock", "n1", 2, clock="wall", jump=-2 * S), SERVER, False),
+        (fault("clock", "n2", 2, clock="wall", jump=-3600 * S), SERVER, False),
+        (fault("pause", "n2", 0.1, 0.2), "", False),
+    ],
+)
+def test_a_step_that_failed_on_a_stuck_lock_is_named_after_the_lease(folder, faults, at_fault, has_cause):
+    run = history(leader(0, "n1"), short_grant(1, 1), faults, refusals(2, 10, 16))
+    entry, check = described(citing("asserted", run.operations[-1]), run, folder)
+    assert (entry.diagnosis, entry.at_fault, bool(entry.cause)) == ("lease did not end", at_fault, has_cause)
+    with pytest.raises(AssertionError):
+        check(replace(entry, sentence=entry.sentence.replace("15.0 s", "17.0 s")))
+
+
+@pytest.mark.parametrize(("released_s", "is_blamed"), [(2, True), (6, False)])
+def test_an_early_expiry_after_a_late_release_gets_no_line(released_s, is_blamed):
+    release = call(released_s, 1, "release", "ok")
+    run = history(short_grant(1, 1), release, short_grant(7, 2, 60), refusals(3, 8, 9), short_grant(12, 3))
+    found = culprit.find(Blame(finding_of(run, "mutual-exclusion", PINNED), run, (), 4))
+    assert (found is not None) == is_blamed
+
+
+def test_a_fault_has_its_size(folder):
+    run = history(
+        grant(1, 1), fault("delay", "n1", 2, delay=[50, 200]), fault("disk-slow", "n2", 3, slow_ms=75), grant(9, 2)
+    )
+    entry, check = described(finding_of(run, "mutual-exclusion", PINNED), run, folder)
+    assert all(size in text for size in ("50 to 200 ms", "75 ms") for text in (entry.when, str(entry.steps)))
+    for changed in (
+        {"when": entry.when.replace("75", "76")},
+        {"steps": [one.replace("200 ms", "300 ms") for one in entry.steps]},
+    ):
+        with pytest.raises(AssertionError):
+            check(replace(entry, **changed))
+
+
+def test_the_failing_client_s_calls_on_other_locks_are_shown_from_its_last_answer(folder):
+    failed = call(3, 1, "acquire", "info", "third")
+    others = grant(1, 1, key="first"), grant(2, 1, key="second"), grant(3.5, 2, key="unrelated")
+    run = history(*others, failed, call(4, 5, "acquire", "info"))
+    finding = replace(citing("asserted", run.operations[-1]), message="the step last expects granted")
+    view = HistoryView.of(run.events, Options(promises=PINNED))
+    entry = run_entries.entry_of(Recorded(finding, view, (), folder))
+    assert [key in str(entry.steps) for key in ("first", "second", "third", "unrelated")] == [False, True, True, False]
+    assert "step" not in bug_report.title(folder, entry)
+
+
+def test_the_readers_that_still_hold_the_lock_are_counted(folder):
+    readers = [call(at_s, client, "acquire shared=true", "ok") for client, at_s in enumerate((1, 2, 3))]
+    run = history(
+        *readers,
+        call(3.5, 1, "release", "ok"),
+        grant(4, 1, key="other"),
+        call(5, 3, "acquire shared=true", "fail held"),
+    )
+    entry, check = described(
+        citing("asserted", run.operations[-1]), run, folder, Promises(lease="session", shared=True)
+    )
+    assert any(step.endswith(": 0, 2") for step in entry.steps)
+    with pytest.raises(AssertionError):
+        check(replace(entry, steps=[step.replace(": 0, 2", ": 0, 1") for step in entry.steps]))
+
+
+def test_a_hung_call_has_its_stack_and_no_line_is_blamed(folder):
+    stack = [["/env/site-packages/driver/io.py", 9, "read"], ["/env/site-packages/driver/lock.py", 4, "acquire"]]
+    hung = {"type": "info", "error": "no answer within 20 s", "value": {"reason": "no-answer", "stack": stack}}
+    events = list(history(call(5, 1, "acquire", "info")).events)
+    run = checker.History.of([*events[:-1], msgspec.structs.replace(events[-1], **hung)])
+    entry, check = described(citing("asserted", run.operations[-1]), run, folder)
+    assert ("driver/io.py:9" in entry.text(), entry.at_fault) == (True, "")
+    with pytest.raises(AssertionError):
+        check(replace(entry, more=[(row, text.replace(":9", ":8")) for row, text in entry.more]))
