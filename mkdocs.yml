@@ -23,6 +23,7 @@ nav:
       - guides/clusters.md
       - guides/search.md
       - guides/ssh.md
+      - guides/dask.md
       - guides/violations.md
       - guides/mistakes.md
       - guides/reproduce.md

@@ -15,6 +15,7 @@ GROUPS = {
     "ssh": (
         "cluster/places/ssh/",
         "fencepost/places/test_ssh_runs.py",
+        "fencepost/places/test_own_service_over_ssh.py",
         "cluster/systems/*-ssh]",
         "fencepost/places/*[[-]ssh]",
         "fencepost/places/*_over_ssh",

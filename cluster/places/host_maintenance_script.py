@@ -216,9 +216,9 @@ def started_by(path: str) -> list[str]:
         return []
     if not text.startswith("#!"):
         return []
-    words = re.findall(r"[\w.+/-]+", re.sub(r">+\s*\S+", "", text))  # a script's output changes with each run
+    # A script's output changes with each run, and a variable may stand for the directory, as in "$HERE/server.jar".
+    words = re.findall(r"[\w.+/-]+", re.sub(r">+\s*\S+|\$\w+", " ", text))
     homes = installations(path)
-    # A word may follow a variable, as in "$HERE/server.jar".
     named = {os.path.realpath(one) for word in words for one in (word, *(f"{home}/{word}" for home in homes))}
     own = (one for one in named if one.startswith(tuple(f"{home}/" for home in homes)) and os.path.isfile(one))
     # The digest of a private file would let a reader test guesses of a secret.

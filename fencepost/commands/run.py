@@ -114,6 +114,7 @@ def repro(
     place: Annotated[
         str | None, typer.Option(metavar="NAME", help="Override where the nodes run, such as docker.")
     ] = None,
+    hosts: HostsOption = None,
     network: NetworkOption = None,
     times: Annotated[
         int | None,
@@ -159,7 +160,7 @@ def repro(
         if not bisect:
             raise UserError(f"--build: {build!r} failed")
         _skip_commit(f"{build!r} failed, so this commit is skipped")
-    plan = runner.load(file, place=place, network=network)
+    plan = runner.load(file, place=place, hosts=hosts, network=network)
     if subject is not None:
         plan = release_artefacts.substituted(plan, release_artefacts.identify(subject)[1])
     if bisect:

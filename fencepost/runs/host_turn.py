@@ -6,6 +6,8 @@ import contextlib
 from collections.abc import Callable
 from dataclasses import replace
 
+from cluster import systems
+from cluster.places.base import SHAPING
 from fencepost.scenario import Scenario, hosts_file
 
 
@@ -15,7 +17,10 @@ def with_limits(scenario: Scenario) -> Scenario:
         return scenario
     from cluster.places.ssh import preflight  # paramiko is slow to import
 
-    return replace(scenario, unavailable=preflight.unavailable(hosts_file.for_scenario(scenario)[: scenario.nodes]))
+    reasons = preflight.unavailable(hosts_file.for_scenario(scenario)[: scenario.nodes])
+    if getattr(systems.create(scenario.system), "tells_addresses", False):
+        reasons |= dict.fromkeys(SHAPING, "its nodes exchange their addresses, so no proxy can stand between hosts")
+    return replace(scenario, unavailable=reasons)
 
 
 def taken(scenario: Scenario, say: Callable[[str], object]) -> contextlib.AbstractContextManager[None]:

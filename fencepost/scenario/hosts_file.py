@@ -8,12 +8,15 @@ import os
 import re
 import socket
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from cluster import places
 from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.ssh.host_config import FOLDER, SSH_PORT, Host, known_hosts
+from fencepost.run_folder import RunFolder
+from fencepost.scenario import replay_code_lookup
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, Problem, ScenarioError, open_yaml
 
@@ -38,6 +41,18 @@ def for_scenario(scenario: Scenario) -> Sequence[Host]:
     if scenario.hosts is None or not places.needs_hosts(scenario.place):
         return ()
     return load(Path(scenario.hosts))
+
+
+def relocated(scenario: Scenario, run: RunFolder) -> Scenario:
+    """Return a scenario from the directory `run` with the hosts file of this checkout, if the recorded one is gone."""
+    if scenario.hosts is None or os.path.exists(scenario.hosts):
+        return scenario
+    for part in (replay_code_lookup.LIBRARY, replay_code_lookup.SYSTEM):
+        if isinstance(old := run.section(part).get("folder"), str):
+            moved = (new / os.path.relpath(scenario.hosts, old) for new in replay_code_lookup.source_folders(run, part))
+            if (found := next(filter(Path.is_file, moved), None)) is not None:
+                return replace(scenario, hosts=os.path.abspath(found))
+    return scenario
 
 
 def read_path(item: Item, folder: Path) -> str:

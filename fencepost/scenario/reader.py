@@ -162,6 +162,7 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
         )
         adapters.add_system_folder(scenario.library, path)
     scenario = container_replay.relocated(scenario, RunFolder(path.parent))
+    scenario = hosts_file.relocated(scenario, RunFolder(path.parent))
     scenario = _with_node_count(container_fields.with_node_services(scenario, document))
     _validate(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_without_links(path))

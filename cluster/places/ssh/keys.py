@@ -67,7 +67,7 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
                 )
             raise PlaceError(
                 f"the host key of {self._host} {why} ({fingerprint(shown)}). If you trust it, add this line to"
-                f" {self._host.known_hosts}, or accept keys of new hosts with --accept-new-host-keys:\n{entry}"
+                f" {self._host.known_hosts}, or give `doctor` or `run` the option --accept-new-host-keys:\n{entry}"
             )
         add(self._host.known_hosts, entry)
 

@@ -408,13 +408,13 @@ async def test_who_is_not_let_in_is_told_how_to_be(lab: Lab, tmp_path: Path) -> 
 
 @pytest.mark.usefixtures("place")
 async def test_what_hosts_lack_is_told_of_all_at_once(lab: Lab) -> None:
-    hosts = (replace(lab.hosts[0], python="python9"), lab.hosts[1], replace(lab.hosts[2], node_port=OTHER_PORT))
+    hosts = (replace(lab.hosts[0], python="python9"), replace(lab.hosts[1], port=2223), lab.hosts[2])
     said: list[str] = []
     with pytest.raises(PlaceError) as refused:
         SshPlace.prepare_hosts(hosts, said.append, accept_new=False)
     first, second = str(refused.value).splitlines()
     assert f"{hosts[0]} has no python9: install Python 3.11 or newer" in first
-    assert f"{hosts[1]}: port 7420 is in use" in second
+    assert f"{hosts[1]} can't be reached" in second
     assert re.search(r"Python 3\.\d+\.\d+ on x86_64, Linux .*; sudo; packet filter: nft, iptables", said[-1])
 
 
