@@ -87,7 +87,7 @@ def run(
     if journal.interrupted:  # during the replays
         interrupted = True
     elif engine is not None:
-        interrupted = dask_workers.run(plan, engine, store, spent_s, report)
+        interrupted = dask_workers.run(plan, engine, store, spent_s, report, filing, budget.forecast)
     elif jobs > 1:
         interrupted = local_workers.run(plan, jobs, store, spent_s, report, filing, budget.forecast)
     else:

@@ -353,7 +353,7 @@ async def test_a_host_that_nobody_knows_is_refused_with_the_line_to_add(lab: Lab
     told = refusal(host)
     (line,) = [line for line in lab.hosts[0].known_hosts.read_text().splitlines() if host.address in line]
     assert told.splitlines()[-1] == line
-    assert f"add this line to {host.known_hosts}, or accept keys of new hosts with --accept-new-host-keys" in told
+    assert f"add this line to {host.known_hosts}, or give `doctor` or `run` the option --accept" in told
     accepting = Connection(host, accept_new=True)
     accepting.connect()
     accepting.close()
