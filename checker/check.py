@@ -11,6 +11,8 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from checker import run_warnings
+from checker.chances import counting, verdicts
+from checker.chances.occasions import Occasions
 from checker.claims import (
     client_exits,
     coverage,
@@ -19,7 +21,6 @@ from checker.claims import (
     log_messages,
     node_exits,
     replica_digests,
-    sight,
     unexpected_exceptions,
 )
 from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
@@ -109,10 +110,13 @@ def check(
         if settles(options) and "linearizable" in results:
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
-        results = unseen_syncs.marked(results, timeline)
+        chances = {}
+        if counting.applies(options):
+            counter = counting.Counting(history.operations, history.events, wanted, options, exemptions, excuses)
+            chances = counter.by_fault()
+        results = verdicts.applied(unseen_syncs.marked(results, timeline), chances, promises, is_run=bool(options.plan))
         warnings = (*history.warnings, *_exempted_overlaps(results, promises))
         warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
-        warnings += (*sight.warnings(sight.total(result.sight for result in results.values()), promises),)
         if node_exits.CLAIM in wanted:
             warnings += (*node_exits.notes(history.events, timeline, options.recovery_s_max),)
         if replica_digests.CLAIM in wanted and options.evidence is None:
@@ -124,7 +128,8 @@ def check(
     for operation in history.operations:
         outcomes[operation.outcome] += 1
     seconds = time.perf_counter() - started
-    return _with_vacuity_warnings(Results(results, outcomes, found, round(seconds, 6), warnings), options)
+    checked = Results(results, outcomes, found, round(seconds, 6), warnings, chances=chances)
+    return _with_vacuity_warnings(checked, options)
 
 
 def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: Options) -> Exemptions:
@@ -303,6 +308,7 @@ def _check_columns(
         return None
     # Loading numpy takes longer than checking a short history.
     from checker.columns import claims as column_claims
+    from checker.columns import near_faults
     from checker.columns.reader import read_columns
     from checker.columns.table import UnsupportedHistoryError
     from checker.parallel import usable_cpus
@@ -311,6 +317,13 @@ def _check_columns(
         try:
             jobs = jobs or (usable_cpus() if size >= JOBS_BYTES_MIN else 1)
             columns = read_columns(path, jobs)
-            return _with_vacuity_warnings(column_claims.check(columns, wanted, options, jobs), options)
+            results = column_claims.check(columns, wanted, options, jobs)
+            if counting.applies(options):
+                timeline = Timeline.of(columns.others)
+                near = near_faults.operations(columns, Occasions(timeline, columns.others, servers=1))
+                exemptions = exemptions_of(near, timeline, options)
+                counter = counting.Counting(near, columns.others, wanted, options, exemptions)
+                results = replace(results, chances=counter.by_fault())
+            return _with_vacuity_warnings(results, options)
         except UnsupportedHistoryError:
             return None

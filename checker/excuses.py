@@ -12,9 +12,10 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
+from typing import Any, NamedTuple
 
 from checker.bounds import FREE_NS, GRACE_NS, OVERRUN_NS
 from checker.claims import fencing, leases, sole_holder
@@ -53,6 +54,15 @@ _SYMPTOMS: dict[tuple[str, str | None], Symptom] = {
     ("ghosts", "not-had"): Symptom.LINGERING_GRANT,
     ("timely", None): Symptom.MISTIMED_WAIT,
 }
+
+
+class _Sign(NamedTuple):
+    """What a finding of `claim` shows, or would show. Its `calls` are in the order of their invocation."""
+
+    symptom: Symptom
+    claim: str
+    data: Mapping[str, Any]
+    calls: Sequence[Operation]
 
 
 class Excuses:
@@ -107,12 +117,30 @@ class Excuses:
             since = self._contradicted[calls[-1].index]
         elif symptom is Symptom.LINGERING_GRANT:
             since = self._first_possible_holder(calls[0]).invoke.time
+        return self._explaining(_Sign(symptom, finding.claim, finding.data, calls), since, self._exemptions)
+
+    def of_lost_grant(self, calls: Sequence[Operation], exemptions: Exemptions) -> Threat | None:
+        """Return the fault that would explain a second holder. `calls` are the two acquires, in their order."""
+        return self._explaining(_Sign(Symptom.LOST_GRANT, "", {}, calls), calls[0].invoke.time, exemptions)
+
+    def of_stale_token(self, previous: Operation, grant: Operation) -> Threat | None:
+        """Return the fault that would explain a grant whose token is not above that of the previous one."""
+        sign = _Sign(Symptom.STALE_TOKEN, "", {}, (previous, grant))
+        return self._explaining(sign, previous.invoke.time, self._exemptions)
+
+    def of_wrong_answer(self, calls: Sequence[Operation]) -> Threat | None:
+        """Return the fault that would explain why a holder was told that it held a lock that it had lost."""
+        calls = sorted(calls, key=_index)
+        return self._explaining(_Sign(Symptom.WRONG_ANSWER, "", {}, calls), calls[0].invoke.time, self._exemptions)
+
+    def _explaining(self, sign: _Sign, since: int, exemptions: Exemptions) -> Threat | None:
+        symptom, calls = sign.symptom, sign.calls
         doubtful = None
         # The latest fault explains for the longest.
         for fault in self._threats.latest_first(since, max(call.last_time for call in calls)):
             if symptom not in LIMITS[fault.reason].symptoms or not self._still_explains(fault, symptom, calls):
                 continue
-            threat = self._by_clock(fault, symptom, finding) if fault.reason == SERVER_CLOCK else fault
+            threat = _by_clock(fault, sign, exemptions) if fault.reason == SERVER_CLOCK else fault
             if threat is None:
                 continue
             if symptom is Symptom.LINGERING_GRANT and self._promises.lease == "never":
@@ -121,26 +149,6 @@ class Excuses:
                 return threat
             doubtful = threat
         return doubtful
-
-    def _by_clock(self, threat: Threat, symptom: Symptom, finding: Finding) -> Threat | None:
-        """Return a clock jump if one of its size and direction, on its servers, can produce the finding; else None."""
-        calls = self._calls(finding)
-        if symptom is Symptom.LINGERING_GRANT:
-            return threat  # its end has allowed for the size
-        ended_early = finding.claim == leases.CLAIM and "late_s" not in finding.data
-        if ended_early or (symptom is Symptom.LOST_GRANT and not finding.data.get("stale_token")):
-            return self._exemptions.ended_by_clock(threat, calls)
-        last = max(call.last_time for call in calls)
-        shifts = self._exemptions.shifts.overlapping(min(threat.start, calls[0].invoke.time), last)
-        mistimed_ns = nanoseconds(abs(finding.data.get("late_s") or 0))
-        if mistimed_ns > OVERRUN_NS + sum(shift.size_ns for shift in shifts):
-            return None
-        involved = self._exemptions.involved(calls)
-        if involved is None or any(shift.nodes & involved for shift in shifts):
-            return threat
-        # Another server can only have ended a lease, and with it the lock's record.
-        ended = any(shift.can_shorten(last, last, involved) for shift in shifts)
-        return threat._replace(doubt=OTHER_CLOCK) if ended else None
 
     def _still_explains(self, threat: Threat, symptom: Symptom, calls: Sequence[Operation]) -> bool:
         if symptom is Symptom.LOST_GRANT:
@@ -203,6 +211,27 @@ class Excuses:
         """
         groups = fencing.token_groups(self._history, tokens_span_keys=self._tokens_span_keys)
         return {index: time for grants in groups for index, time in _contradictions(grants)}
+
+
+def _by_clock(threat: Threat, sign: _Sign, exemptions: Exemptions) -> Threat | None:
+    """Return a clock jump if one of its size and direction, on its servers, can produce the finding; else None."""
+    symptom, calls = sign.symptom, sign.calls
+    if symptom is Symptom.LINGERING_GRANT:
+        return threat  # its end has allowed for the size
+    ended_early = sign.claim == leases.CLAIM and "late_s" not in sign.data
+    if ended_early or (symptom is Symptom.LOST_GRANT and not sign.data.get("stale_token")):
+        return exemptions.ended_by_clock(threat, calls)
+    last = max(call.last_time for call in calls)
+    shifts = exemptions.shifts.overlapping(min(threat.start, calls[0].invoke.time), last)
+    mistimed_ns = nanoseconds(abs(sign.data.get("late_s") or 0))
+    if mistimed_ns > OVERRUN_NS + sum(shift.size_ns for shift in shifts):
+        return None
+    involved = exemptions.involved(calls)
+    if involved is None or any(shift.nodes & involved for shift in shifts):
+        return threat
+    # Another server can only have ended a lease, and with it the lock's record.
+    ended = any(shift.can_shorten(last, last, involved) for shift in shifts)
+    return threat._replace(doubt=OTHER_CLOCK) if ended else None
 
 
 def _contradictions(grants: Sequence[Operation]) -> Iterator[tuple[int, int]]:

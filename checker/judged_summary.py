@@ -5,17 +5,15 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import asdict
 
 from checker.claims.catalog import EXCLUSION
-from checker.claims.sight import ANY
-from checker.verdict import ClaimResult, Sight
+from checker.verdict import ClaimResult
 
 #: By claim: what it counts as `judged`, then remarks. `{name}` is one of its numbers, and `{name noun}` counts a noun.
 #: A phrase is left out if its first number is zero or was not recorded.
 PHRASES: Mapping[str, tuple[str, ...]] = {
     "linearizable": ("{judged call}", "{keys key}", "{unknown key} undecided"),
-    "mutual-exclusion": ("{judged grant}", "{challenged} challenged after a fault, {exempt} of them exempt"),
+    "mutual-exclusion": ("{judged grant}",),
     "alone": ("{judged grant}", "{within_clock_error overlap} within the clocks' error"),
     "permits": ("{judged grant}",),
     "read-write": ("{judged grant}",),
@@ -53,7 +51,7 @@ def exempted_overlaps(claims: Mapping[str, ClaimResult]) -> Counter[str]:
 def describe(claim: str, result: ClaimResult) -> str:
     """Return what was judged, such as "17 leases; the latest ended 0.2 s late". It is empty if nothing was."""
     judged = result.numbers.get("grants", 0) if result.judged is None else result.judged
-    numbers = {**asdict(result.sight.get(ANY, Sight())), **result.numbers, "judged": judged}
+    numbers = {**result.numbers, "judged": judged}
 
     def filled(field: re.Match[str]) -> str:
         number, noun = numbers.get(field[1], 0), field[2]

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from checker.chance_counts import FaultCounts
 from checker.details import Details
 
 EXIT_VALID = 0
@@ -223,7 +224,7 @@ class ClaimResult:
 
     `findings` holds the first few; `numbers` counts them all. `judged` is the number of cases that the claim decided
     (None in results that did not count them). `exempted` counts the cases that it left out, by reason. `excused`
-    lists every one of those that would otherwise be a violation. `sight` has the counts of `checker.claims.sight`.
+    lists every one of those that would otherwise be a violation. `sight` is an older form of `Results.chances`.
     """
 
     verdict: Verdict
@@ -267,6 +268,8 @@ class Results:
     warnings: tuple[str, ...] = ()
     #: For logs: the number of lines that each rule of the field map matched.
     matched: Mapping[str, int] = field(default_factory=dict)
+    #: By kind of fault: how many wrong answers would have been reported. Empty if they were not counted.
+    chances: Mapping[str, FaultCounts] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "claims", {name: _unless_vacuous(result) for name, result in self.claims.items()})
@@ -320,4 +323,5 @@ class Results:
             "seconds": self.seconds,
             "warnings": list(self.warnings),
             **({"matched": dict(self.matched)} if self.matched else {}),
+            **({"chances": {kind: asdict(one) for kind, one in self.chances.items()}} if self.chances else {}),
         }

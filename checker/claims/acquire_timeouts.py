@@ -23,6 +23,8 @@ from checker.verdict import ClaimResult, Finding, Verdict
 CLAIM = "timely"
 STARVED, REJOINING = "CPU starvation", "the node had not served since a fault"
 SETUP = "the call first created an adapter"
+#: A wait without a limit has no end at which to raise, so it only needs to have begun.
+WAITED_NS = NANOSECONDS // 2
 _NUMBER = (int, float)
 
 
@@ -80,7 +82,8 @@ def _faulty_ns(call: Operation, time: DisturbedTime) -> int | None:
 def _gave_up_early(one: Operation, *, stalled: bool) -> bool:
     if wait_end(one) == OPEN and refused(one) and "cancel_ms" not in one.value:
         return True
-    in_middle = one.invoke.time + MIDDLE_NS <= one.last_time <= wait_end(one) - MIDDLE_NS
+    began_ns = WAITED_NS if wait_end(one) == OPEN else MIDDLE_NS
+    in_middle = one.invoke.time + began_ns <= one.last_time <= wait_end(one) - MIDDLE_NS
     return one.reason is Reason.RAISED and in_middle and not stalled
 
 

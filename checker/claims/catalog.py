@@ -33,7 +33,6 @@ from checker.claims import (
     renewing_checks,
     replica_agreement,
     semaphore_permits,
-    sight,
     slow_service,
     sole_holder,
     unexpected_exceptions,
@@ -67,7 +66,7 @@ def _mutual_exclusion(case: Case) -> ClaimResult:
     found = partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
     result = checks.explained(claim.with_exemptions(history, case.exemptions, decide, found))
     findings = tuple(claim.with_witness(finding, history, case.exemptions) for finding in result.findings)
-    return replace(result, findings=findings, sight=sight.measure(history, case.exemptions))
+    return replace(result, findings=findings)
 
 
 def _recovery(case: Case) -> ClaimResult:

@@ -14,6 +14,8 @@ whole lease during which the old leader was able to run.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from checker.claims.holder_lookup import Holders
 from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.disturbed_time import DisturbedTime
@@ -35,7 +37,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, terms
         if not election and not any(one.f in ("renew", LOST) for one in operations):
             continue
         holders = Holders(operations, terms)
-        final = not terms.endless and all(one.f != "renew" for one in operations)
+        final = is_loss_final(operations, terms)
         for hold in holders.holds:
             for question in holders.uses(hold):
                 other = None
@@ -44,7 +46,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, terms
                     if other is None and _confirms_hold(question) and holders.after(hold, question):
                         continue  # wrong, but its callback is not due yet
                 elif _confirms_hold(question):
-                    other = holders.after(hold, question) or (holders.successor(hold, question) if final else None)
+                    other = lost_to(holders, hold, question, final=final)
                 if other is None and not _confirms_hold(question):
                     denied += question.f != "release" and (question.outcome == "ok" or question.error == "not-held")
                     continue
@@ -56,6 +58,16 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, terms
     return ClaimResult(
         Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged=asked + denied
     )
+
+
+def is_loss_final(operations: Sequence[Operation], terms: LeaseTerms) -> bool:
+    """Return whether a key's leases are fixed and never renewed, so that no holder gets a lost lock back."""
+    return not terms.endless and all(one.f != "renew" for one in operations)
+
+
+def lost_to(holders: Holders, hold: Hold, question: Operation, *, final: bool) -> Operation | None:
+    """Return another client's grant that makes it wrong to confirm the hold to this question; None without one."""
+    return holders.after(hold, question) or (holders.successor(hold, question) if final else None)
 
 
 def _confirms_hold(question: Operation) -> bool:

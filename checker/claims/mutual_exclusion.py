@@ -91,6 +91,17 @@ def with_witness(found: Finding, history: History, exemptions: Exemptions) -> Fi
     return replace(found, message=message, data={**found.data, "witness": sign.to_dict()})
 
 
+def exceeded_clock_error(clash: Overlap, timeline: Timeline) -> Fault | None:
+    """Return a clock fault that can have ended one of the overlap's leases in time; None if there is none."""
+    holds = (clash.second, clash.first, *clash.waited_for, *clash.beside)
+    asked = min(hold.asked[1] for hold in holds)
+    shown_ns, shown = max(hold.shown for hold in holds)
+    expiry_ns = min((since[0] + length for hold in holds for since, length in hold.leases), default=0)
+    if shown_ns + jumped_ns(timeline, asked, shown) < expiry_ns:
+        return None
+    return broken_assumption(timeline, asked, clash.second.shown[1])
+
+
 def grant_counts(history: History, terms: LeaseTerms) -> tuple[int, int]:
     """Return the number of acknowledged grants, and how many of them have no known lease."""
     grants = [one for one in history.operations if one.f == "acquire" and one.outcome == "ok" and one.settled is None]
@@ -131,22 +142,12 @@ class Tally:
             self._findings.append(Finding(self._claim, Verdict.UNKNOWN, headline, key, data={"kind": "undecided"}))
             return
         for clash in found:
-            broken = self._broken_assumption(clash)
+            broken = exceeded_clock_error(clash, self._timeline)
             self._exempt += broken is not None
             self._violations += broken is None
             if make_room(self._findings, key, self._narrator.findings_max):
                 found_by = _Cited(operations, whole or operations.__getitem__)
                 self._findings.append(finding(found_by, clash, broken, self._narrator, self._terms, self._claim))
-
-    def _broken_assumption(self, clash: Overlap) -> Fault | None:
-        """Return a clock fault that can have ended one of the overlap's leases in time; None if there is none."""
-        holds = (clash.second, clash.first, *clash.waited_for, *clash.beside)
-        asked = min(hold.asked[1] for hold in holds)
-        shown_ns, shown = max(hold.shown for hold in holds)
-        expiry_ns = min((since[0] + length for hold in holds for since, length in hold.leases), default=0)
-        if shown_ns + jumped_ns(self._timeline, asked, shown) < expiry_ns:
-            return None
-        return broken_assumption(self._timeline, asked, clash.second.shown[1])
 
     def result(self, grants: int, unmeasured: int) -> ClaimResult:
         """Return the claim's result, given the total number of `grants`, of which `unmeasured` have no known lease."""

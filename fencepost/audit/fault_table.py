@@ -7,7 +7,8 @@ of its checks in the runs with that fault. If a run has faults of several rows:
 2. A known limit counts for the faults that were active while it applied.
 3. If that leaves several rows, their cells are `shared`: nothing shows which fault is to blame.
 
-A pass counts only for the faults that put its guarantee to the test; see `exposure`.
+A pass counts only for the faults across which its guarantee had a chance in a stored history (`checker.chances`). The
+checks without a count of their own need a lock that was in use before and after the fault.
 """
 
 from __future__ import annotations
@@ -15,23 +16,37 @@ from __future__ import annotations
 import contextlib
 import math
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import msgspec
+
 import checker
-from checker.claims import sight
+from checker import chance_counts
+from checker.chance_counts import ONE_HOLDER, TOKENS, Chances, Count, FaultCounts
 from checker.claims.catalog import of_family
 from checker.claims.claim import Family
 from checker.claims.coverage import FAULT_KINDS
 from checker.history import HistoryError
-from checker.verdict import ClaimResult, Fault, Sight, Verdict
+from checker.verdict import ClaimResult, Fault, Verdict
 from cluster import systems
 from fencepost.atomic_files import document
-from fencepost.audit.exposure import Exposure, Tested
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.exits import UserError
+from fencepost.fault_rows import (
+    CLIENT_KILLS,
+    CLIENT_PAUSES,
+    FAILOVERS,
+    KILLS,
+    NO_FAULT,
+    PARTITIONS,
+    PAUSES,
+    ROWS,
+    by_row,
+    row_of,
+)
 from fencepost.locktest.cases.server_cases import is_clustered
 from fencepost.locktest.periods.activity import hits_leader
 from fencepost.locktest.results import result as lock_test
@@ -42,45 +57,17 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, read
 from fencepost.stored_results import results_of
 
-# Statements store the names of the rows and columns, so they cannot change.
-NO_FAULT, OTHER_FAULTS, OTHER_CHECKS, SERVES = "no fault", "other faults", "other checks", "serves again"
-KILLS, PARTITIONS, PAUSES, CLOCKS, POWER = "node kills", "partitions", "node pauses", "clock jumps", "power cuts"
-ONE_HOLDER = "one holder"
-CLIENT_KILLS, CLIENT_PAUSES = "client kills", "client pauses"
-#: The kinds of fault of each row. A kind belongs to the first row that has it.
-ROWS: Mapping[str, Sequence[str]] = {
-    NO_FAULT: (),
-    KILLS: ("kill", "crash-loop"),
-    PARTITIONS: ("partition", "flapping"),
-    PAUSES: ("pause",),
-    CLOCKS: ("clock",),
-    POWER: ("power-cut", "disk-lose-unsynced"),
-    "clean restarts": ("stop",),
-    "upgrades": ("upgrade",),
-    "faulty links": FAULT_KINDS["links"],
-    "faulty disks": (*FAULT_KINDS["disks"], *FAULT_KINDS["files"]),
-    CLIENT_KILLS: ("client-kill",),
-    CLIENT_PAUSES: ("client-pause",),
-    "client clocks": ("client-clock",),
-    "request faults": FAULT_KINDS["clients"],
-    OTHER_FAULTS: (),
-}
+# Statements store the names of the columns, so they cannot change.
+OTHER_CHECKS, SERVES = "other checks", "serves again"
 COLUMNS: Mapping[str, Sequence[str]] = {
     ONE_HOLDER: of_family(Family.EXCLUSION),
-    "tokens grow": ("fencing",),
+    TOKENS: ("fencing",),
     "true answers": ("linearizable", "told", "answers"),
     SERVES: of_family(Family.LIVENESS),
     OTHER_CHECKS: (),
 }
-#: What a fault must have tested for a pass in each column.
-_NEEDS = {
-    ONE_HOLDER: Tested.EXCLUSION,
-    "tokens grow": Tested.TOKENS,
-    "true answers": Tested.ANSWERS,
-    SERVES: Tested.SERVICE,
-}
-#: The version of these rules. A statement is verified by its own; in version 1, every fault of a run shared its passes.
-RULES = 2
+#: The version of these rules. Under earlier ones, every fault of a run shares its passes; see `FaultTable.as_stated`.
+RULES = 3
 _STATES = {
     Verdict.VALID: State.HELD,
     Verdict.INVALID: State.BROKEN,
@@ -112,14 +99,13 @@ class Row:
         if on_leader is not None and kind not in FAULT_KINDS["clients"]:
             self.on_leader = (self.on_leader or 0) + on_leader
 
-    def mark(
-        self, claim: str, state: State, *, shared: bool = False, tested: Collection[Tested] = tuple(Tested)
-    ) -> None:
+    def mark(self, claim: str, state: State, *, shared: bool = False, counts: FaultCounts | None = None) -> None:
+        """Add a check's result. A pass needs a chance among the `counts`, if they are given."""
         if state is State.NOT_EXERCISED or claim in of_family(Family.INFORMATION):
             return
         column = next((name for name, claims in COLUMNS.items() if claim in claims), OTHER_CHECKS)
         cell = Cell(state, shared and state is not State.HELD)
-        if state is State.HELD and _NEEDS.get(column, Tested.ANYTHING) not in tested:
+        if state is State.HELD and counts is not None and not _had_a_chance(column, counts):
             cell = Cell()
         self.cells[column] = max(cell, self.cells.get(column, Cell()), key=lambda cell: cell.rank)
 
@@ -136,23 +122,26 @@ class FaultTable:
         self.rows: defaultdict[str, Row] = defaultdict(Row)
         self.has_cluster = False
         self.has_library = False
-        self._sight: dict[str, Sight] = {}
+        #: The chances of all runs, and of those whose histories are stored. A search deletes most of its periods.
+        self.chances: dict[str, FaultCounts] = {}
+        self._stored: dict[str, FaultCounts] = {}
+        self._stated_missing: Sequence[str] = ()
         #: The reduced runs of a test's bugs, by each run that showed them.
         self._stories: defaultdict[Path, list[RunFolder]] = defaultdict(list)
         for run in runs:
             self.has_library |= bool(run.section("library"))
-            if (test := lock_test.read(run.path)) is None:
-                self._add_run(run)
-            else:
-                self._add_test(run, test)
-        for name in self._blind_rows():
-            if self.rows[name].cells.get(ONE_HOLDER, Cell()).state in (State.HELD, State.NOT_PROMISED):
-                self.rows[name].cells[ONE_HOLDER] = Cell()
+            test = lock_test.read(run.path)
+            chances = self._add_run(run) if test is None else self._add_test(run, test)
+            self.chances = chance_counts.total([self.chances, chances])
 
-    def _blind_rows(self) -> list[str]:
-        """Return the rows across whose faults a second holder would always have been exempt."""
-        kinds = self._sight.keys() - {sight.ANY, sight.FAILOVER}
-        return sight.blind(sight.total({row_of(kind): self._sight[kind]} for kind in kinds))
+    def as_stated(self, faults: Mapping[str, Any], missing: Sequence[str]) -> None:
+        """Withdraw the passes that a statement under earlier rules did not claim. Those rules are no longer applied."""
+        self._stated_missing = missing
+        for name, row in self.rows.items():
+            stated = msgspec.convert(faults.get(name, {}).get("guarantees", {}), dict[str, str])
+            for column, cell in row.cells.items():
+                if stated.get(column) == State.NOT_EXERCISED and cell.state in (State.HELD, State.NOT_PROMISED):
+                    row.cells[column] = Cell()
 
     @property
     def basic(self) -> tuple[str, ...]:
@@ -161,17 +150,37 @@ class FaultTable:
             return KILLS, PARTITIONS, PAUSES
         return (CLIENT_KILLS, CLIENT_PAUSES) if self.has_library else (KILLS,)
 
-    def missing(self) -> Iterator[str]:
+    def missing(self) -> list[str]:
+        """Return the basic faults that the audit has not tested."""
+        return list(dict.fromkeys([*self._stated_missing, *self._not_run(), *self.unchallenged()]))
+
+    def _not_run(self) -> Iterator[str]:
         """Yield each basic fault under which nothing was exercised, or which always spared the leader."""
         for name in self.basic:
             if self.rows[name].state is State.NOT_EXERCISED:
                 yield name
             elif self.has_cluster and self.rows[name].on_leader == 0:
                 yield f"leader {name.removeprefix('node ')}"
-            elif name in self._blind_rows():
-                yield f"{name} that a session or lease must outlast"
-        if sight.FAILOVER in sight.blind(self._sight):
-            yield f"failovers with a session or lease of {self._sight[sight.FAILOVER].timeout_s} s"
+
+    def unchallenged(self) -> list[str]:
+        """Return the basic faults that ran, and that the lock promises to survive, without a chance of two holders.
+
+        A lock that promises to survive none of them must have had that chance elsewhere.
+        """
+        is_violated = any(row.cells.get(ONE_HOLDER, Cell()).state is State.BROKEN for row in self.rows.values())
+        if self._rules < RULES or is_violated:
+            return []
+        counted, stored = by_row(self.chances), by_row(self._stored)
+
+        def count(name: str) -> Count:
+            own = stored.get(name, FaultCounts())[ONE_HOLDER]
+            in_all = counted.get(name, FaultCounts())[ONE_HOLDER]  # only this one allows for a case's waiver
+            return replace(in_all, chances=min(own.chances, in_all.chances))
+
+        ran = [name for name in self.basic if self.rows[name].times]
+        ran += [FAILOVERS] if self.has_cluster and FAILOVERS in counted else []
+        is_ever_exclusive = any(count(name).chances for name in counted)
+        return [name for name in ran if not (count(name).chances or (count(name).unpromised and is_ever_exclusive))]
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -184,7 +193,8 @@ class FaultTable:
             if (row := self.rows[name]).times or row.cells
         }
 
-    def _add_test(self, run: RunFolder, test: LockTestResult) -> None:
+    def _add_test(self, run: RunFolder, test: LockTestResult) -> Chances:
+        """Add a test or a search, and return its chances."""
         scenario = StoredRun(run).scenario
         self.has_library = True
         # The request cases of a shipped cluster run on a single node.
@@ -197,9 +207,11 @@ class FaultTable:
             for case in test.runs:
                 if case.folder is not None and case.name in stories:
                     self._stories[run.path / case.folder].append(RunFolder(run.path / stories[case.name]))
-        for case in test.cases:
-            if case.folder is not None:
-                self._add_run(RunFolder(run.path / case.folder), case.guarantees, counts=test.search is None)
+        of_cases = [
+            self._add_run(RunFolder(run.path / case.folder), case.guarantees, counts=test.search is None)
+            for case in test.cases
+            if case.folder is not None
+        ]
         for rerun in test.reruns:  # a case is listed by its worst run, but another may violate another check
             if rerun.folder is not None and rerun.state is State.BROKEN and not rerun.disturbed:
                 broken = dict.fromkeys(rerun.claims_in(State.BROKEN), State.BROKEN)
@@ -209,11 +221,11 @@ class FaultTable:
                 self.rows[NO_FAULT].mark(failure.violated, State.BROKEN)
         if test.search is not None:
             self._add_search(test, test.search)
+        return test.chances or chance_counts.total(of_cases)  # earlier releases stored none
 
     def _add_search(self, test: LockTestResult, search: SearchFigures) -> None:
         """Count a search's faults. Those of the periods that it deleted give no pass: nothing shows what they met."""
-        tested = tuple(Tested) if self._rules < RULES else ()
-        self._sight = sight.total([self._sight, search.sight])
+        no_chances = None if self._rules < RULES else FaultCounts()
         for kind, times in search.faults.items():
             row = self.rows[row_of(kind)]
             figures = search.activity.faults.get(kind) if search.activity else None
@@ -222,46 +234,49 @@ class FaultTable:
                 row.outage_s = max(row.outage_s, figures.longest_outage_s)
             for period in () if row.cells else test.cases:
                 for claim, state in period.guarantees.items():
-                    row.mark(claim, State.UNKNOWN if state is State.BROKEN else state, shared=True, tested=tested)
+                    row.mark(claim, State.UNKNOWN if state is State.BROKEN else state, shared=True, counts=no_chances)
 
-    def _add_run(self, run: RunFolder, states: Mapping[str, State] | None = None, *, counts: bool = True) -> None:
-        """Add a run with a history. `states` are a test's judgement of it."""
+    def _add_run(self, run: RunFolder, states: Mapping[str, State] | None = None, *, counts: bool = True) -> Chances:
+        """Add a run with a history, and return its chances. `states` are a test's judgement of it."""
         try:
             cluster = Cluster(checker.read(run.history), None)
         except (HistoryError, OSError):  # it ended before its workload began
-            return
+            return {}
         self.has_cluster |= cluster.size > 1
         faults = [fault for fault in cluster.timeline.faults if fault.took_effect]
         for fault in faults if counts else ():
             has_leader = cluster.size > 1 and cluster.leader_at(fault.start) is not None
             on_leader = hits_leader(fault, cluster) if has_leader else None
             self.rows[row_of(fault.kind)].count(fault.kind, 1, on_leader)
-        tested = self._tested(run, cluster, faults)
-        for claim, checked in results_of(document(run.results)).claims.items():
-            self._sight = sight.total([self._sight, checked.sight])
+        results = results_of(document(run.results))
+        chances = {} if self._rules < RULES else results.chances or _recounted(run, cluster.history)
+        self._stored = chance_counts.total([self._stored, chances])
+        rows = by_row(chances)
+        met = {name: None if self._rules < RULES else rows.get(name, FaultCounts()) for name in ROWS}
+        for claim, checked in results.claims.items():
             state = _state_of(checked) if states is None else states.get(claim, State.NOT_EXERCISED)
             stories = self._stories.get(run.path, [run])
             blamed = {name for story in stories for name in _blamed(story, state, checked, faults)}
             for name in blamed:
-                self.rows[name].mark(claim, state, shared=len(blamed) > 1, tested=tested[name])
+                self.rows[name].mark(claim, state, shared=len(blamed) > 1, counts=met[name])
             if state is State.NOT_PROMISED and checked.verdict is Verdict.VALID:
                 for name in _rows_of(faults) - blamed:
-                    self.rows[name].mark(claim, State.HELD, tested=tested[name])
-
-    def _tested(self, run: RunFolder, cluster: Cluster, faults: Sequence[Fault]) -> Mapping[str, set[Tested]]:
-        """Return what a run's faults have put to the test, by row."""
-        if self._rules < RULES or not faults:
-            return defaultdict(lambda: set(Tested))
-        promises = StoredRun(run).drawing_options.promises
-        exposure = Exposure(cluster.history, cluster.timeline, leases_end=promises is None or promises.lease == "ends")
-        tested: defaultdict[str, set[Tested]] = defaultdict(set)
-        for fault in faults:
-            tested[row_of(fault.kind)] |= exposure.tested_by(fault)
-        return tested
+                    self.rows[name].mark(claim, State.HELD, counts=met[name])
+        return chances
 
 
-def row_of(kind: str) -> str:
-    return next((name for name, kinds in ROWS.items() if kind in kinds), OTHER_FAULTS)
+def _recounted(run: RunFolder, history: checker.History) -> Chances:
+    """Return the chances of a run of an earlier release, which did not count them."""
+    with contextlib.suppress(HistoryError, ScenarioError, UserError, checker.OptionsError):
+        stored = StoredRun(run)
+        return stored.judge(history, stored.planned_rules).chances if stored.has_rules else {}
+    return {}
+
+
+def _had_a_chance(column: str, counts: FaultCounts) -> bool:
+    if column in (ONE_HOLDER, TOKENS):
+        return bool(counts[column].chances)
+    return bool(counts.reused or any(count.calls for count in counts.guarantees.values()))
 
 
 def _rows_of(faults: Iterable[Fault]) -> set[str]:

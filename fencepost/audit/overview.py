@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from fencepost import vocabulary
-from fencepost.audit.fault_table import CLOCKS, COLUMNS, NO_FAULT, POWER, ROWS, SERVES, Cell, FaultTable, Row
+from fencepost.audit.fault_table import COLUMNS, SERVES, Cell, FaultTable, Row
+from fencepost.chance_table import ChanceTable
+from fencepost.fault_rows import CLOCKS, NO_FAULT, POWER, ROWS
 from fencepost.locktest.results.result import State
 
 #: Random runs differ in their numbers of faults. A smaller share of the baseline's number is less testing.
@@ -18,7 +20,7 @@ _NOTES = {
     "*": "* beside other kinds of fault, any of which may be the cause",
     "(": "in parentheses: how many hit the leader",
     ", ": "seconds: the longest time without a successful call",
-    "not exercised": "not exercised: the fault met no lock or call that could have violated this",
+    "not exercised": "not exercised: no call after the fault had a chance to violate this",
     "known limit": "known limit: the lock does not promise this",
 }
 
@@ -51,7 +53,10 @@ class Overview:
     def lines(self) -> list[str]:
         rows = [self.headings, *([word.text for word in row] for row in self.rows)]
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        return [*("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows), *self.notes]
+        lines = [*("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows), *self.notes]
+        has_failed = any(row.state is State.BROKEN for row in self.table.rows.values())
+        chances = [] if has_failed else list(ChanceTable(self.table.chances).lines())
+        return [*lines, "", *chances] if chances else lines
 
     def shortfalls(self) -> Iterator[str]:
         """Yield a phrase for each fault or guarantee that the baseline tested more."""

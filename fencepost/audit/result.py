@@ -95,7 +95,7 @@ class Result:
 
     @property
     def basics_not_run(self) -> list[str]:
-        return [] if self.table is None else list(self.table.missing())
+        return [] if self.table is None else self.table.missing()
 
     def is_replay(self, run: AuditedRun) -> bool:
         return any(run.folder in bug.runs for bug in self.earlier)
@@ -177,8 +177,11 @@ class Result:
 
     def _omissions(self) -> Iterator[str]:
         """Yield each reason why runs that all pass would not answer whether the subject may ship."""
-        if missing := self.basics_not_run:
+        unchallenged = [] if self.table is None else self.table.unchallenged()
+        if missing := [name for name in self.basics_not_run if name not in unchallenged]:
             yield f"basic faults were not exercised ({', '.join(missing)})"
+        if unchallenged:
+            yield f"a second holder had no chance to show across {', '.join(unchallenged)}"
         if self.shortfalls:
             yield "less ran than in the baseline"
         if unseen := sum(bug.fate is Fate.NOT_SEEN for bug in self.earlier):

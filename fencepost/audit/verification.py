@@ -16,6 +16,7 @@ import msgspec
 import checker
 from checker import verifier
 from checker.certificates.write import seal
+from checker.chance_counts import of_exclusion
 from checker.claims import availability
 from checker.faults.exemptions import STARVATION
 from checker.history import HistoryError
@@ -24,6 +25,7 @@ from fencepost import audit_folder
 from fencepost.atomic_files import document
 from fencepost.audit import checksums, gaps, signing, subject_check
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
+from fencepost.audit.fault_table import RULES
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result, table_of
 from fencepost.exits import Exit, UserError
 from fencepost.locktest.results import result as lock_test
@@ -73,8 +75,9 @@ class _Predicate(msgspec.Struct, rename="camel"):
     #: None in the formats that did not state the scope of tests.
     tests: list[_ListedTest] | None = None
     #: None in the formats without a table of faults.
-    faults: dict[str, Any] | None = None
+    faults: dict[str, dict[str, Any]] | None = None
     fault_rules: int = 1
+    basic_faults_not_run: list[str] = []
     less_than_baseline: list[str] = []
     earlier_bugs: list[EarlierBug] = []
 
@@ -160,6 +163,9 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         audited = _listed_runs(stated, subject, entries, found)
         try:
             table = None if stated.faults is None else table_of(audited, stated.fault_rules)
+            if table is not None and stated.faults is not None and stated.fault_rules < RULES:
+                table.as_stated(stated.faults, stated.basic_faults_not_run)
+                _add_current_rules(audited, stated, found)
         except (ScenarioError, UserError, msgspec.ValidationError) as problem:
             found.problems.append(f"the table of faults cannot be verified: {problem}")
             return
@@ -172,6 +178,13 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         for name, value in derived.items()
         if predicate.get(name) != value
     ]
+
+
+def _add_current_rules(audited: Sequence[AuditedRun], stated: _Predicate, found: Verification) -> None:
+    """Record in `found` if an audit that passed under earlier rules would not pass now."""
+    if stated.result == PASSED and (unchallenged := table_of(audited).unchallenged()):
+        reason = f"a second holder had no chance to show across {', '.join(unchallenged)}"
+        found.facts.append(("warning", f"under the current rules this audit would not pass: {reason}"))
 
 
 def _derive_legacy(
@@ -288,6 +301,7 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
             return Entry(run.scenario, name, status, results={"run": {"folder": str(run.path)}})
         stored = StoredRun(run)
         scenario, checked = stored.scenario, stored.judge()
+        _compare_chances(stored, checked, name, found)
         for claim, verdict in _proved(run).items():
             found.certified += 1
             again = checked.claims[claim].verdict if claim in checked.claims else None
@@ -300,6 +314,16 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
         return Entry(run.scenario, name, Status.HARNESS)
     outcome = Outcome(replace(scenario, name=name), run, checked, recorded.get("failure"), recorded.get("interrupted"))
     return entry_of(run.scenario, outcome, 0.0)
+
+
+def _compare_chances(stored: StoredRun, checked: checker.Results, name: str, found: Verification) -> None:
+    """Record in `found` each kind of fault for which a run states chances of a second holder that its history lacks."""
+    stated = stored.results.chances if stored.results else {}
+    found.problems += [
+        f"{name}: states chances of a second holder across {kind}, but its history has none"
+        for kind in stated
+        if of_exclusion(stated, kind).chances and not of_exclusion(checked.chances, kind).calls
+    ]
 
 
 def _contradicts(stated: State, verdict: str | None) -> bool:
@@ -327,6 +351,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
             continue
         stored = RunFolder(run.path / case.folder)
         checked = StoredRun(stored).judge()
+        _compare_chances(StoredRun(stored), checked, f"{name}: {case.name}", found)
         for claim in sorted({*case.guarantees, *checked.violated}):
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)
             verdict = checked.claims[claim].verdict if claim in checked.claims else None

@@ -19,6 +19,7 @@ from checker.claims import believed_overlaps
 from checker.severity import headline_of
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
+from fencepost.chance_table import ChanceTable
 from fencepost.exits import Exit
 from fencepost.terminal_escaping import escape_controls, indented
 from fencepost.vocabulary import VERDICTS
@@ -58,6 +59,7 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     others = [name for name, found in results.coverage.items() if found and name not in minimums]
     yield from _coverage(results, [*minimums, *others], minimums)
     yield from warning_lines(results.warnings)
+    yield from chance_lines(results)
 
 
 def problem_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str]:
@@ -84,6 +86,12 @@ def scope_lines(results: Results) -> Iterator[str]:
     for label, names in rows.items():
         for number, line in enumerate(_wrapped(escape_controls(", ".join(names)), SUMMARY_WIDTH - LABEL_WIDTH)):
             yield row("" if number else label, line)
+
+
+def chance_lines(results: Results) -> Iterator[str]:
+    """Yield the table of chances between empty lines, unless a check has failed."""
+    if lines := [] if results.violated else list(ChanceTable(results.chances).lines()):
+        yield from ("", dim(lines[0]), *lines[1:], "")
 
 
 def brief_lines(results: Results, explained: Collection[str]) -> Iterator[str]:

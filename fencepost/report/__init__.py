@@ -23,6 +23,7 @@ from checker.history import Event
 from checker.options import Options
 from checker.verdict import CitedOperation, Finding, Results, Verdict, name_fault
 from cluster.wire.log import Record
+from fencepost.chance_table import ChanceTable
 from fencepost.report import bug_entry, clocks, node_logs, plot_data, timeline_drawing
 from fencepost.report import explanation as story
 from fencepost.report.call_pairing import Call, Ending
@@ -78,6 +79,7 @@ def templates() -> jinja2.Environment:
     environment.filters["ms"] = _milliseconds
     environment.filters["clock"] = _clock
     environment.globals["FAULT_ROWS"] = FAULT_ROWS
+    environment.globals["ChanceTable"] = ChanceTable
     return environment
 
 

@@ -13,7 +13,7 @@ import msgspec
 import yaml
 from msgspec import structs
 
-from checker import Finding, Verdict
+from checker import Finding, Verdict, chance_counts
 from checker.verdict import ClaimResult
 from cluster.plurals import counted
 from fencepost.atomic_files import document, write_json, write_text
@@ -128,6 +128,7 @@ def combine(tests: Sequence[LockTestResult]) -> LockTestResult | None:
         failures=joined("failures"),
         unconfirmed=joined("unconfirmed"),
         problems=joined("problems"),
+        chances=chance_counts.total(test.chances for test in tests),
         left_out=_never_run(tests, worst),
         limits=list({one.reason: one for one in joined("limits")}.values()),
         not_tested=_not_tested(tests),

@@ -19,6 +19,7 @@ from itertools import permutations, product
 from pathlib import Path
 
 from checker import Results, operations, run_warnings
+from checker.claims import acquire_timeouts
 from checker.error_reasons import UNABLE, Reason
 from checker.history import OPEN, History, Operation
 from checker.lock.grant_intervals import calls_by_grant
@@ -251,14 +252,23 @@ def blocked(step: str, who: str) -> Requirement:
     return _of_last_call(step, who, "did not have to wait", reached)
 
 
-def kept_waiting(step: str, excuse: str) -> Requirement:
-    """Require that an acquire without a limit waited until it got the lock. `excuse` is the reason if it did not."""
+def kept_waiting(step: str, excuse: str, *, may_raise: bool = False) -> Requirement:
+    """Require that an acquire without a limit waited until it got the lock. `excuse` is the reason if it did not.
+
+    With `may_raise`, it is enough that it waited for a while before it raised.
+    """
     waited = blocked(step, "it")
     served = granted(step, "it")
 
     def unmet(evidence: Evidence) -> str | None:
-        reason = served(evidence) or waited(evidence)
-        return reason and Absent(f"{excuse}; {reason}")
+        if (reason := served(evidence) or waited(evidence)) is None:
+            return None
+        for call in evidence.calls(step)[-1:]:
+            took_ns = call.last_time - call.invoke.time
+            if may_raise and call.reason is Reason.RAISED and took_ns >= acquire_timeouts.WAITED_NS:
+                return None
+            return Absent(f"{excuse}; after {took_ns / NANOSECONDS:.1f} s, {_outcome(call)}")
+        return Absent(reason)
 
     return unmet
 

@@ -32,7 +32,7 @@ from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import CLIENT_PAUSE
 
 SHORT_WAITS_S = (0.001, 0.4)
-_NO_UNLIMITED_WAIT = "the adapter does not take a wait_s of -1 to mean no limit"
+_NO_UNLIMITED_WAIT = "an acquire with a wait_s of -1, for no limit, did not wait for the holder's release"
 _UNTIMELY = "a wait without a limit ended early, which is a failure only where `timely` is promised"
 
 
@@ -127,14 +127,16 @@ def _unlimited_waits(subject: LockUnderTest) -> Case:
         script.acquire(CALL, VICTIM, wait_s=UNLIMITED, **usage)
         _release_after(script, seconds)
         # Once the adapter has shown that it can wait so, giving up violates `timely`, unless that is unpromised.
-        excuse = _NO_UNLIMITED_WAIT if name == "wait-unlimited" else _UNTIMELY
-        script.require(requirements.kept_waiting(CALL, excuse))
+        is_first = name == "wait-unlimited"
+        script.require(
+            requirements.kept_waiting(CALL, _NO_UNLIMITED_WAIT if is_first else _UNTIMELY, may_raise=is_first)
+        )
         return script.case(name, USAGE if usage else NO_FAULT, title, event="unlimited wait")
 
     then = [waits("wait-unlimited-long", f"a client waits {LONG_S} s without a limit", LONG_S)]
     if "threads" in subject.adapter.safe_for and "thread" in subject.adapter.usages():
         title = "a thread waits without a limit for another thread of its client"
         then.append(waits("wait-unlimited-thread", title, 2 * QUEUE_S, VICTIM, thread=1))
-    # An adapter that does not know the value may well raise.
+    # An adapter that does not know the value may well raise, but does so at once.
     first = waits("wait-unlimited", "a client waits without a limit", 2 * QUEUE_S).safety_only()
     return replace(first, then=tuple(then), optional=True)

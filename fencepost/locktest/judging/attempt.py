@@ -15,6 +15,9 @@ from functools import cached_property
 from pathlib import Path
 
 from checker import COVERAGE, Finding, History, Promises, Results, Verdict
+from checker.chance_counts import Chances
+from checker.chances import verdicts
+from checker.chances.counting import CLAIMS
 from checker.claims import acquire_timeouts, availability
 from checker.claims.catalog import EXCLUSION, OF_NODES
 from checker.faults.disturbed_time import USUAL_STALLS_NS
@@ -28,6 +31,7 @@ from fencepost.locktest.cases.requirements import Absent, Evidence, Unserved
 from fencepost.locktest.judging import lock_coverage, surprises
 from fencepost.locktest.results.result import State
 from fencepost.runs.results import judging
+from fencepost.runs.results.caveats import below_floor
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 
@@ -142,9 +146,11 @@ class Attempt:
     @cached_property
     def gap(self) -> str | None:
         results = self.evidence.results
-        floor = () if self.violated else results.below_floor  # a floor needs the final phase, which a violation skips
+        # A floor needs the final phase, which a violation skips. Chances are judged by their sum over all runs.
+        causes = {} if self.violated else below_floor(results)
+        floor = (cause for demand, cause in causes.items() if demand != verdicts.DEMAND)
         idle = "nothing was checked" if results.nothing_judged or not results.claims else None
-        return self.error or next(iter(floor), None) or self.unmet or idle
+        return self.error or next(floor, None) or self.unmet or idle
 
     @property
     def unexplained(self) -> bool:
@@ -174,6 +180,12 @@ class Attempt:
         """Whether its clients lacked CPU. If it passed, it may have missed a violation."""
         length_ns = max((event.time for event in self.evidence.history.events[-1:]), default=0)
         return self.evidence.timeline.busy_ns(0, FOREVER) > max(USUAL_STALLS_NS, STARVED_SHARE * length_ns)
+
+    @cached_property
+    def chances(self) -> Chances:
+        """The run's chances. Those of a guarantee that the case waives are blind."""
+        waived = [name for name, claims in CLAIMS.items() if not self.case.waiver.claims.isdisjoint(claims)]
+        return {kind: fault.waived(waived) for kind, fault in self.evidence.results.chances.items()}
 
     @cached_property
     def overlaps(self) -> dict[str, int]:

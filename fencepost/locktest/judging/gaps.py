@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from checker.claims import sight
+from checker.chance_counts import Count, of_exclusion
+from checker.chances import verdicts
 from checker.claims.catalog import EXCLUSION
 from checker.severity import is_safety
-from checker.verdict import Sight
 from cluster.plurals import counted
 from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest.cases import baseline_cases
@@ -44,11 +44,12 @@ def unexercised_rows(log: RunLog, omissions: Omissions) -> dict[str, str]:
     return reasons
 
 
-def blind_rows(log: RunLog) -> dict[str, Sight]:
-    """Return the counts of each row in which a second holder would always have been exempt."""
-    counts = ((run.attempt.case.row, sight.of_results(run.attempt.evidence.results)) for run in log.runs)
-    rows = sight.total({row: count[sight.ANY]} for row, count in counts if count)
-    return {row: rows[row] for row in sight.blind(rows)}
+def blind_rows(log: RunLog) -> list[str]:
+    """Return the rows in which a session or lease that may have ended would have exempted every second holder."""
+    rows: defaultdict[str, Count] = defaultdict(Count)
+    for run in log.runs:
+        rows[run.attempt.case.row] += of_exclusion(run.attempt.chances)
+    return [row for row, count in rows.items() if count.timeout_s and not count.chances]
 
 
 def _essential_left_out(attempts: Sequence[Attempt], not_run: Sequence[Case]) -> str | None:
@@ -84,10 +85,24 @@ def gaps(
     elif not missing and not _shows_exclusion(cases):
         yield "no case showed whether the lock excludes other clients"
     yield from missing.values()
+    if subject.spec.search is None:  # a search has deleted most of its periods
+        yield from filter(None, [verdicts.incomplete(log.chances, subject.promises)])
+        yield from _skipped_selection(subject, cases, missing)
     yield from _not_run(omissions, blocking=True)
     for case in (run.attempt.case for run in log.runs):
         if not case.waiver.proven:
             yield f"two clients held the lock when {case.title}, which only {case.waiver.reason} would explain"
+
+
+def _skipped_selection(
+    subject: LockUnderTest, cases: Sequence[CaseResult], missing: Mapping[str, str]
+) -> Iterator[str]:
+    """Yield a reason if cases that the user has asked for by name were skipped, and no untested row says so."""
+    selected = (case for case in cases if subject.spec.only and subject.spec.selects(case.name))
+    skipped = [case for case in selected if case.state is State.NOT_EXERCISED and case.fault not in missing]
+    if skipped:
+        others = f" (and {len(skipped) - 1} more)" if skipped[1:] else ""
+        yield f"the selected case {skipped[0].name} was skipped{others}: {skipped[0].reason}"
 
 
 def _why_nothing_ran(
@@ -126,10 +141,6 @@ def notes(subject: LockUnderTest, log: RunLog, omissions: Omissions) -> Iterator
     """Yield the remarks on how the test deviated from its plan, and on what its reruns changed."""
     yield from _basic_notes(log)
     yield from omissions.notes
-    if subject.spec.search is None:  # a search has deleted most of its periods
-        overall = sight.total(sight.of_results(run.attempt.evidence.results) for run in log.runs)
-        rows = {f"'{row}'": counts for row, counts in blind_rows(log).items()}
-        yield from sight.warnings(overall | rows, subject.promises)
     if subject.spec.explore is not None and omissions.unfinished and not log.forgotten:
         yield "the search ended within the cases of `test`, before any random sequence"
     if not subject.networked and log.protocol.get(baseline_cases.ACQUIRE) == []:

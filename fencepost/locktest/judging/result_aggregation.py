@@ -50,7 +50,7 @@ def summarize(
     failed = (one for one in runs.values() if one.state is State.BROKEN and not one.disturbed)
     # A search has deleted most of its periods, and reports its gaps from its own totals.
     missing = {} if subject.spec.search else gaps.unexercised_rows(log, omissions)
-    blind = {} if subject.spec.search else gaps.blind_rows(log)
+    blind = [] if subject.spec.search else gaps.blind_rows(log)
     problems = list(ended) or [(Exit.COVERAGE, gap) for gap in gaps.gaps(subject, log, omissions, cases, missing)]
     notes = list(gaps.notes(subject, log, omissions))
     result = LockTestResult(
@@ -74,6 +74,7 @@ def summarize(
         unusable=omissions.unusable is not None,
         explored=log.forgotten,
         only=subject.spec.only,
+        chances=log.chances,
         limits=_known_limits(subject, log),
         left_out={row: [case.name for case in cases] for row, cases in gaps.left_out(log, omissions).items()},
     )

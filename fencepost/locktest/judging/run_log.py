@@ -15,6 +15,7 @@ from functools import cached_property
 from typing import Any
 
 from checker import Finding
+from checker.chance_counts import Chances, FaultCounts, total
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
@@ -100,6 +101,7 @@ class RunLog:
         self._forked: tuple[Run, ...] = ()
         self._perhaps_forked: tuple[Run, ...] = ()
         self._forgotten = 0
+        self._forgotten_chances: Chances = {}
         self._protocol: dict[Situation, list[Request]] = {}
         self._repeated_checks: dict[str, Attempt] = {}
         self._reduced: dict[Cause, frozenset[str]] = {}
@@ -146,6 +148,7 @@ class RunLog:
 
     def forget(self, name: str) -> None:
         """Remove the runs of a random case, and count the case."""
+        self._forgotten_chances = total([self._forgotten_chances, *(run.attempt.chances for run in self.of(name))])
         self.remove(self.of(name))
         self._confirming.pop(name, None)
         self._forgotten += 1
@@ -154,6 +157,11 @@ class RunLog:
     def forgotten(self) -> int:
         """The number of random cases that showed nothing new."""
         return self._forgotten
+
+    @property
+    def chances(self) -> dict[str, FaultCounts]:
+        """The sum of the runs' chances, with those of the forgotten cases."""
+        return total([self._forgotten_chances, *(run.attempt.chances for run in self._runs)])
 
     def without(self, runs: Collection[Run]) -> RunLog:
         """Return a copy that lacks these runs. Another thread can read it while the test goes on."""

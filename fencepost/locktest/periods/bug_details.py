@@ -48,20 +48,12 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
         failure = replace(failure, message=_GENERATED_KEYS.sub("", failure.message))
         return replace(failure, rows=(*rows, *failure.rows), also=tuple(map(with_details, failure.also)))
 
-    figures = searcher.totals.figures()
-    asides = []
-    if figures.holds:
-        share = figures.excused_holds / figures.holds
-        asides.append(
-            f"{counted(figures.holds, 'lock')} met a fault while held; a known limit would have excused the loss of"
-            f" {share:.0%}"
-        )
     failures = list(map(with_details, result.failures))
     unconfirmed = list(map(with_details, result.unconfirmed))
     for path, by_claim in replays.items():  # a period may show several bugs, and has one file
         write_text(path, dump_repro(by_claim[min(by_claim, key=worst_first)]))
-    result = replace(result, notes=[*result.notes, *asides], asides=(*result.asides, *asides))
-    return replace(result, failures=failures, unconfirmed=unconfirmed, search=figures)
+    totals = searcher.totals
+    return replace(result, failures=failures, unconfirmed=unconfirmed, search=totals.figures(), chances=totals.chances)
 
 
 def _in_context(failure: Failure, attempt: Attempt) -> Failure:

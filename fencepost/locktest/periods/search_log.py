@@ -198,6 +198,8 @@ def _traits(attempt: Attempt) -> set[Hashable]:
     if not attempt.doubts:  # an audit needs a history for what it says about each kind of fault
         kinds = {fault.kind for fault in attempt.evidence.timeline.faults if fault.took_effect}
         traits |= {("fault", kind, *guarantee) for kind in kinds for guarantee in attempt.guarantees.items()}
+        counts = ((kind, *count) for kind, fault in attempt.chances.items() for count in fault.guarantees.items())
+        traits |= {("chance", kind, name, bool(count.chances)) for kind, name, count in counts if count.calls}
     traits |= {("limit", *limit) for limit in attempt.limits}
     return traits | {("error", bool(attempt.error)), ("gap", bool(attempt.gap)), ("starved", attempt.starved)}
 

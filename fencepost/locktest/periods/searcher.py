@@ -75,7 +75,7 @@ class Searcher:
         self._executor = executor
         self._state = state
         self.totals = Totals(plan.base.seed)
-        self._gaps = Gaps(self.totals)
+        self._gaps = Gaps(self.totals, len(plan.nodes))
         self._chooser = Chooser(plan, replays=spec.kinds is not None)
         self._first: Period | None = None
         self.log = SearchLog(state.log, executor.folder.path, began_s)
@@ -260,7 +260,7 @@ class Searcher:
             self._repeats.append(period.case)
 
     def _count(self, attempt: Attempt) -> None:
-        self.totals.add(attempt, self.plan.subject.promises)
+        self.totals.add(attempt)
         self._gaps.add(attempt)
 
     def _may_settle(self, case: Case) -> bool:
@@ -331,8 +331,7 @@ class Searcher:
             omissions.not_tested(EXPIRY, "the search ended before one had to expire")
         if self._gaps.owes_full_crash and self.spec.kinds is None:
             omissions.not_tested(FULL_CRASH, "search for longer to see whether locks survive one")
-        omissions.note(*self._gaps.advice(self.plan.subject.promises))
-        if shortfall := self._gaps.shortfall(with_faults=self.spec.kinds != ()):
+        if shortfall := self._gaps.shortfall(self.plan.subject.promises, with_faults=self.spec.kinds != ()):
             self.problems.append((Exit.COVERAGE, shortfall))
 
 

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections import Counter
 from dataclasses import dataclass, field
 
-from checker import Promises
-from checker.claims.sight import of_results, total
-from checker.faults.exemptions import Exemptions
-from checker.verdict import Sight
+from checker.chance_counts import FaultCounts, of_exclusion, total
+from checker.chances import verdicts
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.activity import ActivityLog
 from fencepost.locktest.results.search_figures import SearchFigures
@@ -25,15 +22,12 @@ class Totals:
     seconds: float = 0
     calls: int = 0
     leader_changes: int = 0
-    #: The holds during which a fault began, and those of them whose loss a known limit would have excused.
-    holds: int = 0
-    excused_holds: int = 0
     faults: Counter[str] = field(default_factory=Counter)
     verdicts: Counter[str] = field(default_factory=Counter)
-    sight: dict[str, Sight] = field(default_factory=dict)
+    chances: dict[str, FaultCounts] = field(default_factory=dict)
     _activity: ActivityLog = field(default_factory=ActivityLog)
 
-    def add(self, attempt: Attempt, promises: Promises) -> None:
+    def add(self, attempt: Attempt) -> None:
         timeline = attempt.evidence.timeline
         succeeded = [one for one in attempt.evidence.history.operations if one.outcome == "ok"]
         effective = [one.kind for one in timeline.faults if one.took_effect]
@@ -43,23 +37,8 @@ class Totals:
         self.leader_changes += sum(old.node != new.node for old, new in timeline.leader_changes())
         self.faults.update(effective)
         self.verdicts[str(attempt.outcome.verdict)] += 1
-        self._count_holds(attempt, promises)
-        self.sight = total([self.sight, of_results(attempt.evidence.results)])
+        self.chances = total([self.chances, attempt.chances])
         self._activity.add(attempt.evidence.history)
-
-    def _count_holds(self, attempt: Attempt, promises: Promises) -> None:
-        timeline = attempt.evidence.timeline
-        operations = attempt.evidence.history.operations
-        exemptions = Exemptions(promises, attempt.case.scenario.clock_error, timeline, operations)
-        starts = sorted(one.start for one in timeline.faults)
-        releases = {one.value.get("grant"): one for one in reversed(operations) if one.f == "release"}
-        for grant in operations:
-            if grant.f != "acquire" or grant.outcome != "ok" or grant.completion is None:
-                continue
-            release = releases.get((grant.completion.value or {}).get("grant"))
-            if release is not None and bisect_left(starts, grant.end) < bisect_left(starts, release.index):
-                self.holds += 1
-                self.excused_holds += exemptions.would_exempt(grant, release.invoke.time) is not None
 
     @property
     def node_faults(self) -> int:
@@ -73,10 +52,10 @@ class Totals:
             calls=self.calls,
             node_faults=self.node_faults,
             leader_changes=self.leader_changes,
-            holds=self.holds,
-            excused_holds=self.excused_holds,
+            holds=of_exclusion(self.chances).calls,
+            excused_holds=of_exclusion(self.chances).blind,
             faults=dict(self.faults.most_common()),
             verdicts=dict(self.verdicts),
             activity=self._activity.figures(self.faults),
-            sight=self.sight,
+            sight=verdicts.sight(self.chances),
         )

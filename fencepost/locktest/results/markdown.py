@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost import vocabulary
+from fencepost.chance_table import ChanceTable
 from fencepost.locktest.results import bug_entries, coverage
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.results.terminal import remarks
@@ -26,6 +27,8 @@ def _lines(result: LockTestResult) -> Iterator[str]:
     if result.search is not None and (table := result.search.table):
         headings, *rows = (f"| {' | '.join(row)} |" for row in table)
         yield from ("\n## Faults\n", headings, "|---" + "|--:" * (len(table[0]) - 1) + "|", *rows)
+    if not result.failures:
+        yield from ChanceTable(result.chances).markdown()
     for heading, items in remarks(result).items():
         yield from (f"\n## {heading}\n", *(f"- {escaped(item)}" for item in items))
     checks = [vocabulary.check(claim) for claim in result.claims]

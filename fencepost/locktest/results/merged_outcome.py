@@ -29,7 +29,8 @@ def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
         operations.update(run.operations)
         coverage.update({name: count for name, count in run.coverage.items() if name not in _NOT_ADDITIVE})
     warnings = (*test.weaknesses(beside_advice=True), *test.advice)
-    return Results(claims, dict(operations), dict(coverage), sum(run.seconds for run in runs), warnings)
+    seconds = sum(run.seconds for run in runs)
+    return Results(claims, dict(operations), dict(coverage), seconds, warnings, chances=test.chances)
 
 
 def _coverage(decision: Decision) -> ClaimResult:

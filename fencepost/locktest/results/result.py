@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from checker import severity
+from checker.chance_counts import FaultCounts
 from checker.claims import fencing, node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
@@ -35,7 +36,7 @@ BASICS = "basic use"
 UNCONFIRMED = "seen, but no rerun has repeated it"
 #: What a search lists as not tested, beside kinds of fault, until it has seen an abandoned lock expire.
 EXPIRY = "expiry of abandoned locks"
-#: Likewise until all nodes have crashed together. After smaller crashes, the other nodes hide what one has forgotten.
+#: Likewise until a lock has had to outlast a crash of all nodes. Other nodes hide what only one has forgotten.
 FULL_CRASH = "a crash of all nodes"
 #: These are no kinds of fault, so a summary names them instead of counting them.
 SITUATIONS = EXPIRY, FULL_CRASH
@@ -255,6 +256,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     asides: tuple[str, ...] = ()
     #: The time limit that would probably give a verdict, if the test's own was too short for one.
     needs_s: int | None = None
+    #: The sum of all runs' chances, by kind of fault.
+    chances: dict[str, FaultCounts] = {}
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))

@@ -43,7 +43,7 @@ class SearchFigures(msgspec.Struct, frozen=True):
     calls: int
     node_faults: int
     leader_changes: int
-    #: The holds during which a fault began, and those of them whose loss a known limit would have excused.
+    #: The locks that were challenged across a fault, and those of them that were blind.
     holds: int
     excused_holds: int
     #: The faults that took effect, by kind.
@@ -52,7 +52,7 @@ class SearchFigures(msgspec.Struct, frozen=True):
     verdicts: dict[str, int]
     #: None in the results of earlier releases.
     activity: Activity | None = None
-    #: The counts of `checker.claims.sight`, over all periods.
+    #: An older form of the test's `chances`.
     sight: dict[str, Sight] = {}
 
     @property

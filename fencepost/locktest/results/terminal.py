@@ -15,6 +15,7 @@ from checker.run_warnings import message_kind
 from checker.severity import harm_of, headline, worst_first
 from cluster.plurals import counted
 from fencepost import vocabulary
+from fencepost.chance_table import ChanceTable
 from fencepost.command_hints import in_store
 from fencepost.findings import accepted
 from fencepost.locktest.results import bug_entries, coverage
@@ -68,6 +69,8 @@ def details(result: LockTestResult, *, verbose: bool = False, with_bugs: bool = 
         yield from (line for item in items for line in wrapped(" - ", item))
     if result.coverage:
         yield from wrapped("Coverage: ", coverage.sentence(result.coverage))
+    if not result.failures and (chances := list(ChanceTable(result.chances).lines())):
+        yield from ("", *chances, "")
     if any(not part.tolerated and not part.promise for part in result.parts):
         where = "--accepted" if result.search is None else "in a suite"
         explain = in_store(["explain", "ID"], Path(result.folder).parent.parent)

@@ -111,6 +111,7 @@ def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[s
     if outcome.exit is Exit.VALID or results.nothing_judged:
         yield from verdicts.scope_lines(results)
     yield from verdicts.warning_lines(results.warnings)
+    yield from verdicts.chance_lines(results)
 
 
 def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> RenderableType:

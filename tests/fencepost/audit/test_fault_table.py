@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 import checker
-from checker.verdict import Sight
+from checker.chance_counts import ONE_HOLDER, Count, FaultCounts
 from fencepost.audit.fault_table import Cell, FaultTable
 from fencepost.audit.overview import Overview
 from fencepost.fuzzing.simulated.simulated_run import simulate
@@ -81,7 +81,7 @@ def test_a_search_counts_the_faults_of_the_periods_that_it_deleted(tmp_path, kep
     test = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search)
     table = table_of(test, tmp_path)
     assert [word.text for word in Overview(table).rows[0]] == ["node kills", "41", shown]
-    assert ("node kills" in table.missing()) == (kept is State.HELD)
+    assert "node kills" in table.missing()
     assert list(FaultTable([RunFolder(tmp_path)], rules=1).missing()) == ["partitions", "node pauses"]
 
 
@@ -109,28 +109,33 @@ def simulated(path, steps, fault):
         ([OWN, RIVAL, FREE], "client-pause, target: client-0", ALL),
         ([OWN, FREE], "kill, target: n3", ALL - {"one holder"}),
         ([OWN, RIVAL, FREE], "client-pause, target: client-1", set()),
-        ([OWN, "{client: 0, do: release}", RIVAL], "kill, target: n3", set()),
-        ([OWN.replace("9s", "500ms"), RIVAL], "kill, target: n3", set()),
-        ([OWN, RIVAL.replace("}", ", needs: granted}")], "kill, target: n3", set()),
+        ([OWN, "{client: 0, do: release}", RIVAL], "kill, target: n3", ALL - {"one holder"}),
+        ([OWN.replace("9s", "500ms"), RIVAL], "kill, target: n3", ALL - {"one holder"}),
     ],
-    ids=["contested", "holder", "no rival", "idle client", "released", "expired", "did not happen"],
+    ids=["contested", "holder", "no rival", "idle client", "released", "expired"],
 )
 def test_a_cell_passes_only_if_its_fault_met_what_could_violate_it(tmp_path, steps, fault, passed):
     run = simulated(tmp_path, steps, fault)
     table = FaultTable([run])
     [row] = table.to_dict().values()
     assert {column for column in ALL if row["guarantees"][column] != "not exercised"} == passed
-    assert ("node kills" in table.missing()) == (not passed or "client" in fault)
+    assert ("node kills" in table.missing()) == ("one holder" not in passed or "client" in fault)
     [released] = FaultTable([run], rules=1).to_dict().values()
     assert set(released["guarantees"].values()) == {"held"}
 
 
-@pytest.mark.parametrize(("exempt", "state"), [(4, State.HELD), (5, State.NOT_EXERCISED)])
-def test_a_fault_that_would_have_exempted_every_second_holder_is_not_exercised(tmp_path, exempt, state):
-    counts = dict.fromkeys(("kill", "failover"), Sight(5, exempt, 40))
-    search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40}, {}, sight=counts)
-    simulated(tmp_path / "kept", [OWN, RIVAL, FREE], "kill, target: n3")
+@pytest.mark.parametrize(
+    ("failovers", "missing"),
+    [(Count(chances=1, blind=4), True), (Count(blind=5, timeout_s=40), True), (Count(blind=5, unpromised=5), False)],
+    ids=["only in deleted periods", "blind", "unpromised"],
+)
+def test_a_failover_needs_a_chance_in_a_stored_history_if_the_lock_promises_to_survive_it(tmp_path, failovers, missing):
+    counts = {"kill": Count(chances=9), "failover": failovers}
+    chances = {kind: FaultCounts(40, 40, {ONE_HOLDER: count}) for kind, count in counts.items()}
+    search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40}, {})
+    simulated(tmp_path / "kept", [OWN, RIVAL, FREE], "kill, target: follower")
     period = CaseResult("period", "faults", "", State.HELD, folder="kept", guarantees={"mutual-exclusion": State.HELD})
-    table = table_of(LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search), tmp_path)
-    assert table.rows["node kills"].cells["one holder"].state is state
-    assert any("40 s" in gap for gap in table.missing()) is (state is State.NOT_EXERCISED)
+    test = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search, chances=chances)
+    table = table_of(test, tmp_path)
+    assert table.rows["node kills"].cells["one holder"].state is State.HELD
+    assert table.unchallenged() == ["failovers"] * missing

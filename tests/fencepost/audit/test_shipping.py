@@ -18,8 +18,8 @@ LOAD = """
 name: load
 place: sim
 nodes: 3
-time_limit: 5s
-workload: {kind: mutex, clients: 3, keys: 1, rate: 15/s, lease: 500ms, hold: 100ms}
+time_limit: 6s
+workload: {kind: mutex, clients: 3, keys: 1, rate: 15/s, lease: 5s, hold: 1500ms}
 checks: [mutual-exclusion]
 """
 BASIC = """nemesis:
@@ -125,7 +125,7 @@ def test_the_findings_of_a_store_are_replayed(tmp_path):
 
 @pytest.mark.slow
 def test_a_bug_whose_fault_was_withdrawn_warns_once(tmp_path):
-    wiping = LOAD.replace("lease: 500ms, hold: 100ms", "lease: 3s, hold: 2s")
+    wiping = LOAD.replace("lease: 5s, hold: 1500ms", "lease: 3s, hold: 2s")
     (tmp_path / "load.yaml").write_text(wiping + "nemesis: [{fault: disk-wipe, target: all, at: 1s, for: 500ms}]")
     assert fencepost("suite", "load.yaml", cwd=tmp_path).returncode == 1
     code, predicate = audit(tmp_path / "first", LOAD + BASIC, "--baseline", tmp_path / "store")

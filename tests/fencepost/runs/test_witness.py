@@ -107,9 +107,10 @@ async def perform(service, releases, killed_s, instance, rival_s):
         return events[-1]
 
     async def faults():
-        for after_s, action in ((2, "inject"), (8, "healed")):
+        for after_s, action in ((2, "inject"), (0, "injected"), (8, "healed")):
             await asyncio.sleep(after_s)
-            witness.see(record("nemesis", "info", "pause", value={"fault": "f", "action": action, "targets": [*NODES]}))
+            value = {"fault": "f", "action": action, "targets": [*NODES], "evidence": "seen"}
+            witness.see(record("nemesis", "info", "pause", value=value))
         service.suffer()
         if killed_s:
             await asyncio.sleep(killed_s - 10)

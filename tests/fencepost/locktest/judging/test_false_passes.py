@@ -216,11 +216,12 @@ def test_a_wrong_promise_that_breaks_the_first_case_is_named_and_the_test_goes_o
     assert "holder-killed" in {one.name for one in done.cases}
 
 
-@pytest.mark.parametrize(("inapplicable", "code"), [(False, 3), (True, 0)])
-def test_a_missed_fault_is_a_gap_unless_its_request_never_came(inapplicable, code):
+@pytest.mark.parametrize("inapplicable", [False, True])
+def test_a_selected_case_that_missed_its_fault_is_no_pass(inapplicable):
     stories = {"release.DEL.drop-reply": Story(skipped=("drop-reply",), inapplicable=inapplicable)}
     done = on_redis(stories, ("release.DEL.drop-reply", "acquire.SET.drop-reply"))
-    assert (done.exit_code, "1 case skipped" in done.summary) == (code, True)
+    assert (done.exit_code, "1 case skipped" in done.summary) == (3, True)
+    assert done.problems[0].startswith("the selected case") is inapplicable
 
 
 @pytest.mark.slow

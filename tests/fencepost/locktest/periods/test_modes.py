@@ -5,14 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from checker import Promises
 from checker.history import History
 from checker.timeline import Timeline
-from checker.verdict import Sight
 from fencepost.locktest.periods import modes
 from fencepost.locktest.periods.bounds import MEASURED_AFTER, Measurements
-from fencepost.locktest.periods.gaps import Gaps
-from fencepost.locktest.periods.totals import Totals
 from nemesis.walk.moves import MOVES
 from tests.checker import script
 from tests.fencepost.locktest.stories import nemesis
@@ -65,12 +61,3 @@ def test_a_slow_failover_raises_the_bound_for_recovery_unless_the_probe_shows_th
 def test_a_measured_service_cannot_raise_its_bounds_step_by_step():
     quick, slower = (period(elected_s=at_s, served_s=at_s + 1, served_again_s=at_s + 2) for at_s in (2, 28))
     assert bounds_after(*[quick] * MEASURED_AFTER, slower) == (30, 30)
-
-
-@pytest.mark.parametrize(
-    ("lease", "excused", "advised"), [("session", 62, True), ("session", 5, False), ("ends", 62, False)]
-)
-def test_a_session_that_most_outages_may_end_gets_a_setting_to_change(lease, excused, advised):
-    gaps = Gaps(Totals(0, sight={"any": Sight(100, excused, timeout_s=48)}))
-    advice = list(gaps.advice(Promises(lease=lease, session_timeout_s=10 if lease == "session" else None)))
-    assert ["48 s" in note for note in advice] == [True] * advised

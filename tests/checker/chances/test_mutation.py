@@ -1,0 +1,99 @@
+"""Every counted chance turns the verdict red if its call gets the wrong answer, and a blind one does not."""
+
+import random
+from collections import Counter
+from itertools import product
+
+import pytest
+
+import checker
+from checker.chance_counts import GUARANTEES, ONE_HOLDER
+from fencepost.atomic_files import write_json
+from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results import judging
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import load
+from tests.checker.chances import mutations
+from tests.checker.samples import sizes
+from tests.fencepost.locktest import replay
+
+RECORDINGS = sorted(path.name.removesuffix(".json.xz") for path in replay.RECORDINGS.glob("*.json.xz"))
+#: Locks with sessions, renewed leases, failovers that lose writes, and permits.
+VARIED = "consul", "kazoo", "etcd-lock", "patroni", "mongodb-w1", "slots", "CorrectWatchdog"
+FAULTS = (
+    "kill, target: leader",
+    "kill, target: all",
+    "pause, target: leader",
+    "partition, shape: one, target: leader",
+    "clock, target: leader, jump: +2s",
+    "client-pause, target: holder",
+    "stop, target: leader",
+)
+#: The same history is also judged as that of weaker locks, for which faults exempt more.
+PROMISES = (
+    None,
+    checker.Promises(tokens="per-key", survives=()),
+    checker.Promises(tokens="all-keys", survives=("restart",)),
+)
+
+
+def recorded(name, folder, most):
+    """Yield the events and the judge of a recording's runs, those with faults first."""
+    runs = replay.load(name)["runs"]
+    random.Random(name).shuffle(runs)
+    runs.sort(key=lambda run: not run["case"].startswith("cluster."))
+    for number, run in enumerate(runs[:most]):
+        (path := folder / f"{name}.{number}").mkdir()
+        stored = StoredRun(RunFolder(path))
+        stored.folder.history.write_bytes(replay.unpacked(*run["history"]))
+        stored.folder.wire.write_bytes(replay.unpacked(*run["wire"]))
+        write_json(stored.folder.record, run["record"])
+        yield (
+            run["case"],
+            checker.read(stored.folder.history).events,
+            mutations.judge_of(stored.planned_rules, stored.wire),
+        )
+
+
+def in_recordings(names, folder, runs, calls):
+    tried = Counter()
+    wrong = [
+        (name, case, *disagreement)
+        for name in names
+        for case, events, judge in recorded(name, folder, runs)
+        for disagreement in mutations.disagreements(events, judge, tried, most=calls)
+    ]
+    assert not wrong
+    return tried
+
+
+def test_a_sample_of_recorded_locks(tmp_path):
+    tried = in_recordings(VARIED, tmp_path, runs=4, calls=2)
+    assert {(ONE_HOLDER, "chance"), (ONE_HOLDER, "blind")} <= set(tried)
+
+
+@pytest.mark.slow
+def test_all_recorded_locks(tmp_path):
+    tried = in_recordings(RECORDINGS, tmp_path, runs=25, calls=2)
+    assert set(tried) == set(product(GUARANTEES, ("chance", "blind")))
+
+
+@sizes(2, 28)
+def test_simulated_clusters(histories, tmp_path):
+    tried = Counter()
+    for seed in range(histories):
+        draws = random.Random(seed)
+        faults = (
+            f"{{fault: {fault}, at: {1 + 2 * place}s, for: 1s}}" for place, fault in enumerate(draws.sample(FAULTS, 3))
+        )
+        wait = draws.choice(("0s", "2s"))
+        (file := tmp_path / f"{seed}.yaml").write_text(
+            f"place: sim\nnodes: 3\nseed: {seed}\ntime_limit: 8s\nnemesis: [{', '.join(faults)}]\n"
+            f"workload: {{kind: mutex, clients: 5, keys: 2, rate: 10/s, lease: 4s, hold: 1s..3s, wait: {wait}}}\n"
+        )
+        run = simulate(load(file))
+        for promises in PROMISES:
+            judge = mutations.judge_of(judging.rules_of(run.scenario, promises is None, promises))
+            assert not list(mutations.disagreements(run.events, judge, tried)), (seed, promises)
+    assert len(tried) == 4, tried
