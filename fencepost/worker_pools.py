@@ -196,10 +196,6 @@ class DaskPool(Executor):
             with contextlib.suppress(OSError):  # the tasks report a lost scheduler
                 for problem in self.count():
                     self.warn(f"{problem}; it gets no work")
-        return self.latest_threads
-
-    @property
-    def latest_threads(self) -> int:
         return max(1, sum(self.workers.values()))
 
     def require_worker(self) -> None:

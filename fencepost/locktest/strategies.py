@@ -51,7 +51,7 @@ class Context:
     def executor(self, subject: LockUnderTest, server: Service) -> CountingExecutor:
         case_directories.record_subject(subject.base, self.folder, server)
         executor = CountingExecutor(subject, self.folder, server, self.jobs)
-        executor.load.dask = None if self.dask is None else self.dask.pool
+        executor.load.dask = self.dask
         return executor
 
 

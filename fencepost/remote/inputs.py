@@ -160,11 +160,11 @@ def _of_build(build: dict[str, Any]) -> Iterator[Input]:
 
 
 def _in_context(context: Path, rules: Path) -> Iterator[Path]:
-    from docker.utils.build import PatternMatcher
+    from docker.utils.build import exclude_paths
 
     lines = (line.strip() for line in _text(rules).splitlines())
-    ignored = PatternMatcher([line for line in lines if line and not line.startswith("#")])
-    return (path for path in _below(context) if not ignored.matches(path.relative_to(context)))
+    included = exclude_paths(context, [line for line in lines if line and not line.startswith("#")])
+    yield from (path for path in _below(context) if os.path.relpath(path, context) in included)
 
 
 def _below(top: Path) -> Iterator[Path]:

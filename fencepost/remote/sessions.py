@@ -88,7 +88,7 @@ class Workers:
     """The workers of a pool that can run one scenario's project, which is read once. Raises EngineError."""
 
     def __init__(self, pool: DaskPool, scenario: Scenario) -> None:
-        self.pool, self._scenario = pool, scenario
+        self._pool, self._scenario = pool, scenario
         try:
             self._project = Project.of(scenario)
             self._expected = requirements.of(scenario)
@@ -99,7 +99,7 @@ class Workers:
 
     @property
     def latest_threads(self) -> int:
-        return max(1, sum(count for address, count in self.pool.workers.items() if address not in self._refused))
+        return max(1, sum(count for address, count in self._pool.workers.items() if address not in self._refused))
 
     @contextlib.asynccontextmanager
     async def session(
@@ -111,7 +111,7 @@ class Workers:
         """
         while True:
             await asyncio.to_thread(self._require_worker)
-            async with _connected(self.pool, list(self._refused), wait_s, interrupted or threading.Event()) as channel:
+            async with _connected(self._pool, list(self._refused), wait_s, interrupted or threading.Event()) as channel:
                 await channel.send((self._project, self._scenario, store))
                 offer = await channel.receive()
                 if problem := self._objection(offer):
@@ -132,11 +132,11 @@ class Workers:
     def _refuse(self, address: str, problem: str) -> None:
         if address not in self._refused:
             self._refused[address] = problem
-            self.pool.warn(f"the Dask worker {address} cannot run {self._scenario.name}: {problem}")
+            self._pool.warn(f"the Dask worker {address} cannot run {self._scenario.name}: {problem}")
 
     def _require_worker(self) -> None:
-        self.pool.require_worker()
-        if (addresses := self.pool.workers.keys()) <= self._refused.keys():
+        self._pool.require_worker()
+        if (addresses := self._pool.workers.keys()) <= self._refused.keys():
             reasons = dict.fromkeys(self._refused[address] for address in addresses)
             raise EngineError(f"no Dask worker can run this: {'; '.join(reasons)}")
 
