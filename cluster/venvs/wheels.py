@@ -33,6 +33,10 @@ class Wheel:
     extras: str = ""
 
     @property
+    def is_portable(self) -> bool:
+        return self.file.name.endswith("-none-any.whl")
+
+    @property
     def requirement(self) -> str:
         return f"{self.subject.name}{self.extras} @ {self.file.as_uri()}"
 
@@ -82,9 +86,14 @@ def is_code(member: str) -> bool:
     return not member.partition("/")[0].endswith((".dist-info", ".egg-info", "..")) and not member.endswith(".pyc")
 
 
+def prebuilt(source: Path) -> Path:
+    """Return the directory for the wheel that another machine has built from `source`. A copy has no Git history."""
+    return source.with_name(f".{source.name}.fencepost-wheel")
+
+
 def _build(source: Path, python: Interpreter, scratch: Path, say: Callable[[str], object]) -> Path:
-    if source.suffix == ".whl":
-        return Path(shutil.copyfile(source, scratch / source.name))
+    if built := source if source.suffix == ".whl" else next(prebuilt(source).glob("*.whl"), None):
+        return Path(shutil.copyfile(built, scratch / built.name))
     say(f"building {source}")
     # setuptools' automatic discovery takes a store in the project for a package: it refuses to build, or includes it.
     stores = _stores(source) if source.is_dir() else set()

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import workloads
-from cluster import code_identity, registry, systems
+from cluster import code_identity, registry, systems, venvs
 from cluster.pip_requirements import is_folder, split_extras
+from cluster.venvs.wheels import Wheel
 from fencepost.runs.provenance import source_files
 from fencepost.scenario import Scenario, adapters, container_fields, container_replay
 
@@ -35,6 +36,11 @@ class Input(NamedTuple):
     path: Path
     files: Iterable[Path]
 
+    @staticmethod
+    def of(path: Path) -> Input:
+        """Return a file, or a directory of source code."""
+        return Input(path, code_identity.source_files(path) if path.is_dir() else [path])
+
 
 def required(scenario: Scenario) -> Iterator[Input]:
     """Yield what the scenario, its adapter and its Compose project name. Raises PlaceError, OSError."""
@@ -46,7 +52,7 @@ def required(scenario: Scenario) -> Iterator[Input]:
     # The adapter knows only its real path, but the scenario's may lead through links.
     beside = Path() if scenario.path is None else scenario.path.parent
     routes = (Input(folder / Path(scenario.library or "").parent, ()) for folder in (beside, Path()))
-    plain = (Input(path, code_identity.source_files(path) if path.is_dir() else [path]) for path in paths)
+    plain = map(Input.of, paths)
     yield from (
         one for one in (*routes, *plain, *_of_containers(scenario)) if one.path.exists() and not is_shipped(one.path)
     )
@@ -66,6 +72,15 @@ def optional(scenario: Scenario) -> Iterator[Path]:
     adapter = adapters.for_scenario(scenario)
     for folder in dict.fromkeys([*([adapter.root] if adapter else []), *import_path(scenario)]):
         yield from () if is_shipped(folder) else _nearby(folder)
+
+
+def local_packages(scenario: Scenario) -> dict[Path, Wheel]:
+    """Return the wheel of each local package, by its source. One that cannot be built is the run's own result."""
+    if any(map(is_folder, (*adapters.packages(scenario), adapters.substitute(scenario) or ""))):
+        with contextlib.suppress(venvs.InstallError):
+            built = adapters.environment(scenario, lambda _: None).wheels
+            return {Path(split_extras(source)[0]): wheel for source, wheel in built.items()}
+    return {}
 
 
 def variables(scenario: Scenario) -> set[str]:
@@ -110,7 +125,11 @@ def _sources(scenario: Scenario) -> list[Path]:
 
 def _artefacts(scenario: Scenario) -> Iterator[Path]:
     """Yield the local packages and the server programs that are part of the project."""
-    yield from (Path(split_extras(one)[0]) for one in adapters.packages(scenario) if is_folder(one))
+    for package in (Path(split_extras(one)[0]) for one in adapters.packages(scenario) if is_folder(one)):
+        yield package
+        top = code_identity.repository_of(package) or package  # a workspace there may say where dependencies are
+        for parent in (one for one in package.parents if one.is_relative_to(top)):
+            yield from (parent / name for name in ("pyproject.toml", "uv.toml", "uv.lock"))
     yield from (Path(one) for one in (scenario.subject, scenario.server_version) if one and "/" in one)
     if scenario.place == "local" and registry.is_own(scenario.system):
         program = Path(getattr(systems.create(scenario.system), "program", ""))

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster import code_identity, redaction, secret_forms
+from cluster.venvs import wheels
 from fencepost import secret_files
 from fencepost.remote import inputs
 from fencepost.scenario import Scenario
@@ -76,6 +77,11 @@ class Project:
             packer.add_required(needed)
         for file in inputs.optional(scenario):
             packer.add(file)
+        for source, wheel in inputs.local_packages(scenario).items():
+            packer.add_required(inputs.Input.of(source))  # it may be the dependency of another
+            # A build may take its version and its files from Git, which the worker does not have.
+            if wheel.is_portable and secret_files.suspicious_content(wheel.file) is None:
+                project.files[wheels.prebuilt(source.resolve()) / wheel.file.name] = File.read(wheel.file)
         for name in inputs.variables(scenario):
             if _is_secret(name, value := os.environ[name], scenario):
                 project.secret_variables.add(name)

@@ -182,6 +182,8 @@ async def _connected(
             there.put(_LEAVE)
             future.result(HEARTBEAT_S)  # until the thread is free, the next task might be put behind a busy one
         future.cancel()
+        with contextlib.suppress(Exception):
+            back.put(_LEAVE)  # the thread that reads it would keep its connection to the scheduler
         for one in queues:
             with contextlib.suppress(Exception):
                 one.close()

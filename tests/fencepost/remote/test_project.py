@@ -37,6 +37,7 @@ def home(tmp_path, monkeypatch):
     monkeypatch.setenv("FENCEPOST_CACHE", str(tmp_path / "cache"))
     (path := tmp_path / "a project").mkdir()
     monkeypatch.chdir(path)
+    monkeypatch.setattr(inputs, "local_packages", lambda _: {})  # these packages cannot be built
     return path
 
 

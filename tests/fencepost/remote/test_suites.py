@@ -27,9 +27,16 @@ class Own(Lockd):
     pass
 """
 LOAD = "workload: {kind: mutex, clients: 4, keys: 2, rate: 50/s, lease: 1s, hold: 5ms..100ms}\n"
+#: Its build needs the repository.
+SETUP = """
+import setuptools, subprocess
+commits = subprocess.check_output(["git", "rev-list", "--count", "HEAD"], text=True).strip()
+setuptools.setup(name="mine", version=commits, py_modules=["mine"])
+"""
 ADAPTER = """
 class Lock:
     server = "redis"
+    packages = ["./pkg"]
     def __init__(self, server): ...
     def acquire(self, key, lease_s, wait_s): return key
     def release(self, lock): ...
@@ -51,6 +58,9 @@ def runs_of(suite):
 @needs_program("redis-server")
 def test_a_projects_adapter_gives_the_finding_the_commit_and_the_paths_of_a_local_run(project, scheduler, tmp_path):
     (project / "lock.py").write_text(ADAPTER)
+    (project / "pkg").mkdir()
+    (project / "pkg" / "mine.py").touch()
+    (project / "pkg" / "setup.py").write_text(SETUP)
     (project / "ci" / "x.yaml").write_text(f"library: ../lock.py\ntime_limit: 2s\n{LOAD}")
     for command in ("init -q", "add .", "-c user.name=x -c user.email=x@example.org commit -qm x"):
         subprocess.run(["git", *command.split()], cwd=project, check=True)
