@@ -109,6 +109,9 @@ class SupportsInstalledProgram(Protocol):
     def installed_program(self) -> Subject | None:
         """Identify the server's program there, except for its version; None if it was not found."""
 
+    def mixed_releases(self) -> str | None:
+        """Return a warning if the nodes have different releases."""
+
     def has_installed(self, artefact: Path) -> bool:
         """Return whether every node's installation has this file or directory of this machine. Raises OSError."""
 

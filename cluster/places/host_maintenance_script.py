@@ -195,16 +195,27 @@ def program(name: str, arguments: list[str]) -> dict[str, str] | None:
     """Return the fields of an `InstalledProgram`, or None if the program is not installed."""
     if (path := find(name)) is None:
         return None
-    version = ""
-    with contextlib.suppress(OSError, subprocess.SubprocessError):  # a user's own server need not know `--version`
-        if arguments:
-            done = subprocess.run(
-                [path, *arguments], stdin=subprocess.DEVNULL, capture_output=True, timeout=VERSION_BUDGET_S, check=True
-            )
-            version = (done.stdout or done.stderr).decode(errors="replace").strip().partition("\n")[0].strip()
+    version = version_of([path, *arguments]) if arguments else ""
     own = digest(path)
     code = "\n".join([version, own, *map(digest, started_by(path))])
     return {"version": version, "sha256": own, "code_sha256": hashlib.sha256(code.encode()).hexdigest()}
+
+
+def version_of(command: list[str]) -> str:
+    """Return the first line that a command prints; "" if it fails, since a server need not know `--version`."""
+    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+        pipe = subprocess.PIPE
+        with subprocess.Popen(
+            command, stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, start_new_session=True
+        ) as one:
+            try:
+                output, errors = one.communicate(timeout=VERSION_BUDGET_S)
+            finally:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(one.pid, signal.SIGKILL)  # it may have ignored the option and started to serve
+        if one.returncode == 0:
+            return (output or errors).decode(errors="replace").strip().partition("\n")[0].strip()
+    return ""
 
 
 def started_by(path: str) -> list[str]:

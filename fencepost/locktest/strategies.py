@@ -186,6 +186,7 @@ class ClusterSearch:
         # This service only identifies the code under test: no period runs on a shared server.
         unstarted = Service(self.subject.base, self._context.folder)
         self._executor = self._context.executor(self.subject, unstarted)
+        self.state.omissions.note(*unstarted.notices)
         self._searcher = Searcher(self.subject, self._executor, self.state, self._context.began_s)
         await self._searcher.run()
 

@@ -9,6 +9,7 @@ import time
 from collections.abc import AsyncIterator, Collection, Mapping
 
 from cluster import places, systems
+from cluster.code_identity import SupportsInstalledProgram
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.libraries import client_network
@@ -101,7 +102,11 @@ class Service:
         self._server, self.undisturbed = server, True
 
     def version(self) -> str:
+        """Return the version of the server that the nodes will run, and note if they differ. Raises PlaceError."""
         there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None
+        mixed = self.place.mixed_releases() if isinstance(self.place, SupportsInstalledProgram) else None
+        if mixed is not None and mixed not in self.notices:
+            self.notices.append(mixed)
         return there or self.system.version()
 
     async def start_nodes(self) -> None:

@@ -159,10 +159,10 @@ class SshPlace(LinkDelegation):
     def has_installed(self, artefact: Path) -> bool:
         return isinstance(self.system, Server) and installed.has_artefact(self.system, self._hosts, artefact)
 
-    def notices(self) -> Sequence[str]:
+    def mixed_releases(self) -> str | None:
         if self._installation is None or not self._installation.is_mixed:
-            return ()
-        return [f"the hosts run different releases: {self._installation.version}"]
+            return None
+        return f"the hosts run different releases: {self._installation.version}"
 
     @cached_property
     def _installation(self) -> installed.Installation | None:
@@ -227,9 +227,10 @@ class SshPlace(LinkDelegation):
     def _without_program(self) -> list[str]:
         """Return a message for each host that lacks the server's program, if that is given by its path."""
         program = getattr(self.system, "program", "")
-        if self._installation is None or not program.startswith("/"):  # a launch script may search further
+        if not isinstance(self.system, Server) or not program.startswith("/"):  # a launch script may search further
             return []
-        lacking = (self._hosts[node] for node, found in self._installation.programs.items() if found is None)
+        found = self._threads.map(lambda node: node.remote.program(program, ()), self._nodes.values())
+        lacking = (host for host, one in zip(self._hosts.values(), found, strict=True) if one is None)
         return [f"{host} has no executable {program}: install {self.system.name} there" for host in lacking]
 
     def _upload(self, node: _Node, archive: Path) -> int:

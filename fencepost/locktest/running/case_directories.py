@@ -28,7 +28,8 @@ def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
     provenance = Provenance(base, test)
     provenance.add_system(server.system)
     provenance.add_place(server.place)
-    version = server.serving or server.version()
+    installed = server.version() if base.on_hosts else None
+    version = server.serving or installed or server.version()
     system = {"name": base.system, "version": version, "tokens_span_keys": server.system.tokens_span_keys}
     recorded = versions(system, base.place, server.clients.record(provenance))
     write_json(test.versions, recorded | provenance.to_dict(version, server.place))

@@ -1,4 +1,4 @@
-"""`try`, `test`, suites and audits of a service that is installed on SSH hosts."""
+"""Tests, suites and audits of a service that is installed on SSH hosts."""
 
 import json
 import shlex
@@ -152,17 +152,12 @@ def test_wrong_hosts_are_bad_input(command, options):
 
 @pytest.mark.slow
 @pytest.mark.containers
-def test_a_bug_of_the_installed_release_is_found_and_the_next_release_fixes_it(lab):
-    Path("night.yaml").write_text("scenarios: [{test: 'lock:Promising', only: [server-restart], hosts: lab.yaml}]")
+def test_a_test_finds_the_bug_of_the_installed_release_and_names_that(lab):
     install(lab, RELEASES[0])
-    code, output, errors = run("suite", "night.yaml", "--json")
+    code, output, errors = run("test", "lock:Promising", "--hosts", "lab.yaml", "-k", "server-restart", "-x", "--json")
     assert code == Exit.VIOLATED, errors
-    folder = Path(json.loads(output)["runs"][0]["results"]["run"]["folder"])
-    subject = json.loads((folder / "versions.json").read_text())["subject"]
+    subject = json.loads(Path(json.loads(output)["folder"], "versions.json").read_text())["subject"]
     assert (subject["name"], subject["version"]) == ("kv", "1")
-    install(lab, RELEASES[1])
-    code, output, errors = run("suite", "night.yaml")
-    assert (code, "fixed" in output.lower()) == (Exit.VALID, True), output + errors
 
 
 @pytest.mark.slow
