@@ -190,9 +190,16 @@ def summary_line(results: Results) -> str:
     parts = [
         headline_of(results),
         *[f"{exempted} ({escape_controls(reasons)})"] * bool(count),
-        *[_shortfall(results)] * results.coverage_short,
+        *[_shortfall(results)] * (results.coverage_short and not _ended_early(results)),
     ]
     return dim("summary     ") + typer.style("; ".join(parts), fg=_COLOURS.get(results.verdict), bold=True)
+
+
+def _ended_early(results: Results) -> bool:
+    """Return whether a run missed only default minimums, and had a violation, which skips the final phase."""
+    findings = results.claims[COVERAGE].findings
+    is_default = all(one.details.kind == BELOW_FLOOR and one.data["demand"] != story.DEMAND for one in findings)
+    return bool(results.violated) and is_default
 
 
 def _shortfall(results: Results) -> str:

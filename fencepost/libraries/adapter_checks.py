@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from checker import Promises
-from checker.claims import acquire_timeouts, availability, mutual_exclusion, slow_service
+from checker.claims import acquire_timeouts, availability, mutual_exclusion, slow_service, unexpected_exceptions
 from checker.error_reasons import GAVE_UP, HELD, RAISED, REASON, Reason
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.operations import STEPPED_DOWN
@@ -193,6 +193,7 @@ class AdapterChecks:
                 what,
                 f"{_describe(second)}; acquire must return None when another client holds the lock",
                 CheckStatus.WRONG,
+                _claim_of_refusal(second),
             )
 
     async def _contend(
@@ -236,7 +237,9 @@ class AdapterChecks:
         elif second.error != GAVE_UP:
             hung = (second.value or {}).get(REASON) == Reason.NO_ANSWER and self._timely
             found = f"{_describe(second)}; acquire must return None when it gives up"
-            yield CheckResult(what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM if hung else availability.CLAIM)
+            yield CheckResult(
+                what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM if hung else _claim_of_refusal(second)
+            )
         elif seconds < 0.5 and self._timely:
             self._ignores_wait = True
             found = f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s"
@@ -595,6 +598,12 @@ def _unclear(what: str, holder: Outcome, rival: Outcome) -> CheckResult | None:
             what, f"no verdict: another client's acquire failed: {_describe(rival)}", CheckStatus.UNKNOWN
         )
     return None
+
+
+def _claim_of_refusal(outcome: Outcome) -> str:
+    """Return the claim that an acquire of a held lock violates if it does not end with a refusal."""
+    has_raised = (outcome.value or {}).get(REASON) == Reason.RAISED
+    return unexpected_exceptions.CLAIM if has_raised else availability.CLAIM
 
 
 def _describe(outcome: Outcome) -> str:

@@ -6,11 +6,12 @@ add to it, when a release gives a failure another ID. See also `fencepost.findin
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from checker.claims import acquire_timeouts, availability, log_messages, release_answers
+from checker.claims import acquire_timeouts, availability, log_messages, release_answers, unexpected_exceptions
 from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
 from fencepost.findings.lock_tests import Trigger
@@ -19,6 +20,7 @@ from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.server_cases import CLOCK_JUMP
 from fencepost.locktest.judging import root_causes, triggers
 from fencepost.locktest.judging.failures import Found
+from fencepost.locktest.results.result import BASICS
 
 #: A claim and a trigger, which make a signature.
 Named = tuple[str, Trigger]
@@ -31,6 +33,9 @@ def of_failure(failure: Found, all_found: Sequence[Found]) -> list[Named]:
         return []
     if cause.claim == log_messages.CLAIM:  # they read no logs
         return []
+    if failure.failure.claim == BASICS and cause.claim == unexpected_exceptions.CLAIM:  # they called it a stuck lock
+        stuck = dataclasses.replace(failure, cause=cause._replace(claim=availability.CLAIM))
+        return [(availability.CLAIM, failure.plain_trigger), *of_failure(stuck, all_found)]
     if cause.circumstance == root_causes.KEEPS_FAILING.format("release"):  # they saw it as a stuck lock
         return [(availability.CLAIM, failure.plain_trigger)]
     if cause.circumstance.endswith(root_causes.KEEPS_FAILING.format("")):  # and did not check the other calls

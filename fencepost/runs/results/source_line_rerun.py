@@ -30,7 +30,7 @@ from fencepost.scenario import Scenario, adapters
 
 NOTICE = "running the steps once more to find the source line; Ctrl-C skips that"
 _EXPLANATION = ("where", "cause", "fix", "docs", "seen", "hint", "shown_as", "at_fault")
-IN_RERUN = "in a traced rerun, where another client failed"
+IN_RERUN = "in a traced rerun"
 
 
 def scripted_adapter(scenario: Scenario) -> Adapter | None:
@@ -112,9 +112,9 @@ def with_line(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool = T
         same_cause = other.cause == entry.cause or not (recorded or entry.cause)
         if _needs_replies(entry):
             says_more = same_cause = bool(other.at_fault and other.cause)
-        if not says_more or not same_cause or other.claim != entry.claim:
+        if not says_more or not same_cause or (other.claim != entry.claim and other.kind != entry.kind):
             continue
-        if other.clients != entry.clients:
+        if (other.claim, other.clients) != (entry.claim, entry.clients):
             # Two holders may have come about in another way, but an exception is the same in any client.
             if entry.safety or not other.where:
                 continue

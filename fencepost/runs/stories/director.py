@@ -142,7 +142,8 @@ class Director:
         is_last = self._tally.is_over
         self._showed_bug = self._is_wrong or (not is_last and self._check.is_violated())
         # A load goes on until the nodes are back, because its last calls show what they have lost.
-        if self._showed_bug or (is_last and not scenario.workload.load):
+        # A stalled round may have waited for a node that will never serve again, which the checker must judge.
+        if self._showed_bug or (is_last and not scenario.workload.load and not round.stalled):
             return False
         return await self._recovered(time() - began_s) and not is_last
 

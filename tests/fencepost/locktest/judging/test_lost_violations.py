@@ -16,8 +16,9 @@ import pytest
 
 from checker import Promises
 from checker.severity import is_safety
+from cluster.systems.base import Outcome
 from fencepost.findings.accepted import Accepted
-from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.libraries.adapter_checks import CheckResult, CheckStatus, _claim_of_refusal
 from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.clusters import lock_states, worker
 from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
@@ -146,6 +147,20 @@ def test_two_holders_in_the_first_basic_check_count(tmp_path):
 
     result = library_result(tmp_path, {}, ("try",), Racy)
     assert result.exit_code != 0, told(result)
+
+
+def test_a_waiter_that_raises_is_an_unexpected_exception_and_keeps_its_id(tmp_path):
+    def failure(claim):
+        class Raising(Executor):
+            async def basics(self):
+                return [CheckResult("a waiter with a 1 s timeout", "raised RetryError", CheckStatus.WRONG, claim)]
+
+        (found,) = library_result(tmp_path / claim, {}, ("try",), Raising).failures
+        return found
+
+    earlier, today = failure("available"), failure(_claim_of_refusal(Outcome("info", {"reason": "raised"})))
+    assert today.kind == "unexpected exception"
+    assert (earlier.violated, earlier.trigger) in today.former
 
 
 def test_a_doubted_overlap_is_mentioned_after_a_clean_repeat(tmp_path):
