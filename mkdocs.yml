@@ -52,6 +52,7 @@ nav:
       - reference/stories.md
       - reference/suites.md
       - reference/histories.md
+      - reference/report.md
       - reference/servers.md
       - reference/places.md
       - reference/glossary.md

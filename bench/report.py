@@ -1,5 +1,5 @@
-"""The HTML report of a run with 250,000 operations and a violation: its size, and the time that Chromium takes to draw
-and zoom it without a GPU. Medians; "processor" is the CPU time of the page's main thread.
+"""The HTML report of a run with 100,000 calls, 3 MB of logs and a violation: its size, and the time that Chromium
+takes to open, search and zoom it without a GPU. Medians; "processor" is the CPU time of the page's main thread.
 
 python -m bench.report
 """
@@ -12,26 +12,39 @@ from pathlib import Path
 from statistics import median
 
 ROUNDS = 5
-OPERATIONS = 250_000
+OPERATIONS = 100_000
+LOG_LINES = 10_000
 
-#: Returns the milliseconds from the page's start, or from a click on a zoom button, to the frame after it is drawn.
-_DRAWN = """async (zoom) => {
-  const began = zoom ? performance.now() : 0;
-  if (zoom) document.querySelector(`[data-zoom=${zoom}]`).click();
+#: Returns the milliseconds from the page's start, or from an action, to the frame after it is drawn.
+_DRAWN = """async (action) => {
+  const began = action ? performance.now() : 0;
+  const [selector, typed] = action ?? [], control = selector && document.querySelector(selector);
+  if (typed) Object.assign(control, { value: typed }).dispatchEvent(new Event("input"));
+  else control?.click();
   await new Promise(requestAnimationFrame);
   await new Promise(requestAnimationFrame);
   return performance.now() - began;
 }"""
-_STEPS = {"loaded and drawn": None, "zoomed out to the whole run": "all", "zoomed in from there": "in"}
+_STEPS = {
+    "loaded and drawn": None,
+    "selected a moment": [".failure .step"],
+    "searched the whole run": ["#plots [name=search]", "token 42"],
+    "zoomed the plots": ["[data-zoom=in]"],
+}
 
 
 def main() -> None:
+    from fencepost.run_folder import RunFolder
+    from tests.fencepost.report.logged_runs import logged
     from tests.fencepost.report.long_run import long_report
 
     with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder) / "report.html"
-        path.write_text(long_report(OPERATIONS), encoding="utf-8")
-        measure(path)
+        run = RunFolder(Path(folder))
+        line = "INFO raft: appended an entry at index {} and sent it to both followers, which have confirmed it"
+        for node in ("n1", "n2", "n3"):
+            logged(run, node, [(number / 25, line.format(number)) for number in range(LOG_LINES)])
+        run.report.write_text(long_report(OPERATIONS, run), encoding="utf-8")
+        measure(run.report)
 
 
 def measure(path: Path) -> None:
@@ -47,12 +60,11 @@ def measure(path: Path) -> None:
             tools.send("Performance.enable", {"timeDomain": "threadTicks"})
             page.goto(path.as_uri())
             before = 0.0
-            for name, zoom in _STEPS.items():
-                waited = page.evaluate(_DRAWN, zoom) / 1000
+            for name, action in _STEPS.items():
+                waited = page.evaluate(_DRAWN, action) / 1000
                 metrics = {one["name"]: one["value"] for one in tools.send("Performance.getMetrics")["metrics"]}
                 times[name].append((waited, metrics["TaskDuration"] - before))
                 before = metrics["TaskDuration"]
-                page.evaluate("document.querySelector('[data-zoom]').scrollIntoView()")
             page.close()
         browser.close()
     print(f"{f'{path.stat().st_size / 1e6:.1f} MB':<28}{'waited':>9}{'processor':>11}")

@@ -22,6 +22,9 @@ from fencepost.audit_folder import SUMS
 from fencepost.command_hints import NAME
 from fencepost.report import bug_entry, templates
 from fencepost.report.bug_entry import BugEntry
+from fencepost.report.picture_svg import Drawn
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results import stored_picture
 from fencepost.stored_results import results_of
 from fencepost.suites.comparison import Change, Row
 from fencepost.suites.summary import Summary
@@ -86,6 +89,10 @@ class Audit:
                 if not (self.result.is_replay(run) and (entry.diagnosis or entry.claim) in kinds):
                     found.setdefault(entry.id or entry.sentence, (entry, run))
         return sorted(found.values(), key=lambda pair: not pair[0].safety)
+
+    @staticmethod
+    def picture(entry: BugEntry, run: AuditedRun) -> Drawn | None:
+        return stored_picture.of(entry, RunFolder(run.repro_of(entry.id).parent)) if entry.is_current else None
 
     def limits(self) -> list[str]:
         """Return a line for each cause of violations that the lock does not promise to prevent."""

@@ -24,7 +24,9 @@ from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writ
 from fencepost.commands.simulation_options import JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.replays.reduction.stored import applies_to
-from fencepost.report import bug_entry, explanation, operation_diagram, timeline_drawing
+from fencepost.report import bug_entry, explanation, operation_diagram, picture_svg, run_entries
+from fencepost.report.descriptions import Recorded
+from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
@@ -221,11 +223,10 @@ def _write(small: _Small, target: Path, job: _Job) -> None:
     scenario, finding = small.scenario, small.finding
     write_file(target, partial(write_text, text=dump_brief(scenario, target)))
     options = Options(scenario.clock_error, promises=adapters.promises(scenario))
-    explained = explanation.explain_finding(finding.claim, finding, small.events, options)
-    pictures = {
-        ".mmd": operation_diagram.mermaid(small.events, finding),
-        ".svg": timeline_drawing.svg(explained, alone=True),
-    }
+    view = HistoryView.of(small.events, options)
+    pictures = {".mmd": operation_diagram.mermaid(small.events, finding)}
+    if (drawn := picture_svg.drawn(run_entries.entry_of(Recorded(finding, view)), view)) is not None:
+        pictures[".svg"] = drawn.svg
     for suffix, picture in pictures.items():
         write_file(target.with_suffix(suffix), partial(write_text, text=picture))
     if small.folder is None:

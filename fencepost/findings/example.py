@@ -11,15 +11,16 @@ from typing import Any
 
 import checker
 from checker.history import NEMESIS, Event
-from fencepost.atomic_files import write_text
+from fencepost.atomic_files import document, write_text
+from fencepost.command_hints import NAME
 from fencepost.findings import history_excerpt, own_steps
 from fencepost.findings.finding import Finding, Size
 from fencepost.findings.same_bug import gravity, has_other_diagnosis
 from fencepost.findings.violations import Violation
-from fencepost.report import bug_entry, descriptions, explanation, node_logs, timeline_drawing
+from fencepost.report import RunInfo, bug_entry, descriptions, explanation, node_logs, picture_svg
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results import bug_report
+from fencepost.runs.results import analysis, bug_report
 from fencepost.scenario import ScenarioError, read
 from fencepost.scenario.writer import dump_repro
 from fencepost.stored_results import finding_of
@@ -28,6 +29,7 @@ from fencepost.stored_results import finding_of
 FIRST = "first"
 #: The scenario that found the example, as it was then. With the suffix of a scenario, a suite would run it.
 ORIGIN = "repro.origin"
+PICTURE = "picture.svg"
 
 
 class Example:
@@ -50,7 +52,7 @@ class Example:
         self._found = found = replace(finding_of(violation.evidence, claim), claim=claim)
         self._origin = origin
         self._step = own_steps.last_of(found, events)
-        recorded = bug_report.recorded(run, found, events)
+        self._recorded = recorded = bug_report.recorded(run, found, events)
         stored = [entry for entry in bug_entry.read(run.path) if entry.claim == claim]
         ids = [signature.id for signature in (violation.signature, *violation.former[:1])]
         own = (entry for name in ids for entry in stored if entry.id == name)
@@ -104,9 +106,29 @@ class Example:
         except ScenarioError:
             origin = None
         _keep(self._run, self._found, results, self._events, self._told, self._entry, target)
+        self._write_pages(target)
         (target.path / ORIGIN).unlink(missing_ok=True)
         if origin is not None:
             write_text(target.path / ORIGIN, origin)
+
+    def _write_pages(self, target: RunFolder) -> None:
+        """Write the picture and the report from the whole run, which may be deleted while its finding stays."""
+        run, recorded = self._run, self._recorded
+        if (drawn := picture_svg.drawn(self._entry, recorded.view, recorded.wire)) is None:
+            return
+        write_text(target.path / PICTURE, drawn.svg)
+        subject = run.subject()
+        about = RunInfo(
+            title=self._entry.id,
+            facts={**({"code under test": subject.label} if subject else {}), "run": "/".join(run.path.parts[-2:])},
+            command=f"{NAME} repro {self._entry.id}",
+            options=recorded.view.options,
+            wire=recorded.wire,
+            folder=run,
+            folder_url="./",  # the finding has copies of the logs
+            entries=[self._entry],
+        )
+        analysis.write_report(target.report, self._events, document(run.results), about)
 
 
 def has_story(folder: RunFolder) -> bool:
@@ -151,12 +173,11 @@ def _keep(
         bug_entry.write(draft.path, [entry])
         if draft.repro.exists():  # the run's own text may be about its other violation
             bug_report.write(draft, results, events)
-        write_text(draft.path / "picture.svg", timeline_drawing.svg(told, alone=True))
         if events:
             history_excerpt.write(run, events, violation, told, draft)
         for old in (target.code, target.path / "nodes", target.path / "clients"):
             shutil.rmtree(old, ignore_errors=True)
-        for file in (target.record, target.history, target.wire):  # the new example may have none
+        for file in (target.record, target.history, target.wire, target.report, target.path / PICTURE):  # may be stale
             file.unlink(missing_ok=True)
         for path in list(draft.path.iterdir()):
             path.replace(target.path / path.name)

@@ -1,17 +1,17 @@
 """Renders `report.html`, a self-contained page that works from a disk or a web server.
 
-The tables are rendered here; `templates/report.js` draws the plots from embedded JSON. Text from histories and
-scenarios is never interpreted: Jinja escapes it in the tables, and the JSON escapes every `<`, `>` and `&` so that no
-key can close the script element.
+Each bug is told once, by its entry and its picture. From embedded JSON, `templates/moments.js` lists the calls and log
+lines of a selected time, and `templates/report.js` draws the plots. Text from histories, logs and scenarios is never
+interpreted: Jinja escapes it, and the JSON escapes every `<`, `>` and `&` so that no key can close the script element.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 import jinja2
 from markupsafe import Markup
@@ -21,14 +21,14 @@ from checker import judged_summary, severity
 from checker.claims.coverage import MINIMUM_KEYS
 from checker.history import Event
 from checker.options import Options
-from checker.verdict import CitedOperation, Finding, Results, Verdict, name_fault
+from checker.verdict import CitedOperation, Finding, Results, name_fault
 from cluster.wire.log import Record
 from fencepost.chance_table import ChanceTable
-from fencepost.report import bug_entry, clocks, node_logs, plot_data, timeline_drawing
-from fencepost.report import explanation as story
+from fencepost.report import bug_entry, clocks, descriptions, moments, phrases, picture_svg, plot_data, run_entries
+from fencepost.report.bug_entry import BugEntry
 from fencepost.report.call_pairing import Call, Ending
+from fencepost.report.explanation import in_reading_order
 from fencepost.report.history_view import HistoryView
-from fencepost.report.key_lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
 from fencepost.report.template_cache import TemplateCache
 from fencepost.run_folder import RunFolder
@@ -64,6 +64,13 @@ class RunInfo:
     #: The run's directory, for its nodes' logs, and the prefix that leads there from the page.
     folder: RunFolder | None = None
     folder_url: str = ""
+    #: The entries to show in place of those that the directory has.
+    entries: Sequence[BugEntry] = ()
+
+
+class _Bug(NamedTuple):
+    entry: BugEntry
+    picture: picture_svg.Drawn | None
 
 
 def templates() -> jinja2.Environment:
@@ -87,30 +94,30 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
     """Return the HTML report. `results` has the shape of `results.json`; `events` may be damaged or empty."""
     view = HistoryView.of(events, about.options or Options(about.clock_error))
     calls, checked = view.calls, results_of(results)
-    drawn = lanes(view.grants, _named(checked))
-    points = plot_data.points(calls)
+    violations = [finding for _, finding in in_reading_order(checked)]
+    entries = _entries(violations, view, about)
+    wrong = {index for entry in entries for index in entry.wrong}
+    shown_ns = [time for entry in entries for time in _shown_ns(entry, view)]
+    points = plot_data.points(view, shown_ns)
     found_faults = plot_data.faults(view.timeline)
     clock_offsets = clocks.offsets(view.timeline)
-    violation = next(iter(story.in_reading_order(checked)), None)
-    stored = [] if about.folder is None else bug_entry.read(about.folder.path)
-    explanation = None if violation is None else story.explain(*violation, view, about.wire)
-    if explanation is not None and about.folder is not None:
-        explanation = story.with_logs(explanation, about.folder)
+    logs = moments.logs(about.folder, shown_ns, [fault.start for fault in found_faults])
+    data = _plots(view, points, found_faults) | moments.messages(about.wire, min(shown_ns, default=0))
+    data |= {"logs": logs, "wrong": sorted(wrong), "violations": [time / 1e6 for time in shown_ns]}
+    data["clocks"] = [offsets.to_dict() for offsets in clock_offsets]
+    first = next((one for one in violations if entries and one.claim == entries[0].claim), None)
     page = (
         templates()
         .get_template("report.html")
         .render(
             about=about,
-            story=explanation,
-            entries=[
-                entry
-                for entry in stored
-                if entry.claim in checked.violated and (entry.id or entry.is_diagnosed or entry.steps)
-            ],
-            log_rows=[] if explanation is None else _log_rows(explanation),
+            bugs=[_Bug(entry, picture_svg.drawn(entry, view, about.wire)) for entry in entries],
+            meaning=() if first is None else phrases.meaning(first),
+            chances=checked.chances,
+            wrong=sorted(wrong),
+            logs=logs,
             severity=severity.headline_of(checked),
             warnings=checked.warnings,
-            picture=None if explanation is None else Markup(timeline_drawing.svg(explanation)),
             verdict=VERDICTS.get(str(results.get("verdict")), VERDICTS["unknown"]),
             verdicts=VERDICTS,
             claims=_claims(checked, {call.invoke.index: call for call in calls}),
@@ -123,45 +130,44 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
             checked_in=results.get("seconds"),
             latencies=plot_data.latencies(calls),
             faults=found_faults,
-            lanes=drawn,
+            grants=len(view.grants),
+            keys=len({grant.key for grant in view.grants}),
             points=points,
             clocks=clock_offsets,
-            data=_embedded(
-                _plots(view, drawn, points, found_faults, explanation)
-                | {"clocks": [offsets.to_dict() for offsets in clock_offsets]}
-            ),
+            data=_embedded(data),
         )
     )
     return str(page)
 
 
-def _log_rows(told: story.Explanation) -> list[tuple[int, int, story.Step | None, str, node_logs.Entry | None]]:
-    """Return the steps and the timed log entries in time order, as (time, step number, step, node, entry)."""
-    steps = [(step.time, number, step, "", None) for number, step in enumerate(told.steps, 1)]
-    entries = [(one.time, 0, None, node, one) for node, one in node_logs.merged(told.logs) if one.time is not None]
-    return sorted([*steps, *entries], key=lambda row: row[0]) if entries else []
+def _entries(violations: Sequence[Finding], view: HistoryView, about: RunInfo) -> list[BugEntry]:
+    """Return the stored entries of a run's violations, or else one for the first violation."""
+    runs: dict[str, descriptions.Recorded] = {}
+    for finding in violations:
+        runs.setdefault(finding.claim, descriptions.Recorded(finding, view, about.wire, about.folder))
+    stored = about.entries or ([] if about.folder is None else bug_entry.read(about.folder.path))
+    entries = []
+    for entry in (entry for entry in stored if entry.claim in runs):
+        if not entry.is_current:  # an earlier release did not store what to draw
+            new = run_entries.entry_of(runs[entry.claim])
+            entry = replace(entry, steps=new.steps, evidence=new.evidence, wrong=new.wrong, cited=new.cited)
+        entries.append(entry)
+    return entries or [run_entries.entry_of(runs[first.claim]) for first in violations[:1]]
 
 
-def _plots(
-    view: HistoryView,
-    drawn: Lanes,
-    points: plot_data.Points,
-    found_faults: Sequence[plot_data.Fault],
-    explanation: story.Explanation | None,
-) -> dict[str, Any]:
+def _shown_ns(entry: BugEntry, view: HistoryView) -> list[int]:
+    """Return the time of an entry's violation, if its run shows one."""
+    wrong = set(entry.wrong)
+    ends = [call.last_time for call in view.operations if call.index in wrong]
+    return sorted([*ends, *(time for time, _ in entry.facts)])[-1:]
+
+
+def _plots(view: HistoryView, points: plot_data.Points, found_faults: Sequence[plot_data.Fault]) -> dict[str, Any]:
     calls, end = view.calls, view.end
-    processes, nodes, endings = plot_data.InternTable(), plot_data.InternTable(), plot_data.InternTable()
     return {
         "end": end / 1e6,
-        # The time range that the page initially shows.
-        "focus": None if explanation is None else [explanation.start / 1e6, explanation.end / 1e6],
-        "cited": [] if explanation is None else list(explanation.cited),
         "calls": len(calls),
-        "points": {"columns": points.columns, "names": points.names},
-        "lanes": [plot_data.lane_columns(lane, processes, nodes, endings) for lane in drawn.lanes],
-        "processes": processes.list(),
-        "nodes": nodes.list(),
-        "endings": endings.list(),
+        "points": {"columns": points.columns, "names": points.names, "periods": points.periods},
         "rates": plot_data.rates(calls, end),
         "faults": [
             {
@@ -249,18 +255,6 @@ def _operation(operation: CitedOperation, by_index: Mapping[int, Call]) -> dict[
         "asked": plot_data.format_value(invoke.value or {}) if invoke else "",
         "answer": plot_data.format_value(completion.value or {}) if completion else "",
         "type": "open" if operation.end is None else operation.type,
-    }
-
-
-def _named(results: Results) -> set[tuple[str, int]]:
-    """Return the (key, token) pairs that violations cite."""
-    return {
-        (operation.key, operation.token)
-        for claim in results.claims.values()
-        for finding in claim.findings
-        if finding.verdict is Verdict.INVALID
-        for operation in finding.operations
-        if operation.key is not None and operation.token is not None
     }
 
 

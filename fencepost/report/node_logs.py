@@ -160,10 +160,6 @@ def by_source(folder: RunFolder, lines: Sequence[Line]) -> tuple[Excerpt, ...]:
     )
 
 
-def merged(excerpts: Sequence[Excerpt]) -> list[tuple[str, Entry]]:
-    return sorted(((one.node, entry) for one in excerpts for entry in one.entries), key=lambda pair: pair[1].time)
-
-
 def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
     """Copy the logs, or of a long one the part around `moments` (ns). Raises OSError."""
     for source, file in files(run, clients=True).items():

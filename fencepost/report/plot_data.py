@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import heapq
 import math
+from bisect import bisect_left
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from checker import verdict
+from checker.operations import LOST, Operation
 from checker.timeline import Timeline
+from fencepost.diagnosis.clusters.incident import is_failure
+from fencepost.diagnosis.facts import call_words
 from fencepost.report import isolation
 from fencepost.report.call_pairing import Call, Ending
-from fencepost.report.key_lanes import Lane
+from fencepost.report.history_view import HistoryView
 
 US = 1_000
 
-#: The latency plot is downsampled to this many points. Tables and rates always count every call.
-POINTS_MAX = 50_000
+#: A page has this many calls. Its tables and rates always count every call.
+POINTS_MAX = 120_000
 #: The approximate number of bars in the rate plot.
 BINS = 160
 
@@ -36,46 +41,68 @@ class InternTable:
 
 @dataclass(frozen=True, slots=True)
 class Points:
+    """`periods` are the times (ms) of which a sample has every call; None if it is no sample."""
+
     columns: dict[str, list[int]]
     names: dict[str, list[Any]]
+    periods: list[tuple[float, float]] | None
     total: int
     drawn: int
 
 
-def points(calls: Sequence[Call]) -> Points:
-    """Return a point per completed call: its delta-encoded invocation time and its latency, in µs."""
-    completed = [call for call in calls if call.completion is not None]
-    kept = completed if len(completed) <= POINTS_MAX else _thinned(completed)
-    names = {name: InternTable() for name in ("f", "process", "key", "node", "error")}
+def points(view: HistoryView, violations_ns: Sequence[int] = ()) -> Points:
+    """Return a point per call: its delta-encoded invocation time and its latency, in µs, and its words."""
+    kept, periods = _thinned(view.operations, violations_ns)
+    names = {name: InternTable() for name in ("f", "process", "key", "node", "asked", "answer")}
     columns: dict[str, list[int]] = {name: [] for name in ("time", "index", "latency", "ending", *names)}
     last_time = last_index = 0
     for call in kept:
-        completion = call.completion
-        assert completion is not None
-        time = call.invoke.time // US
+        time, is_open = call.invoke.time // US, call.completion is None
         columns["time"].append(time - last_time)
-        columns["index"].append(call.invoke.index - last_index)
-        last_time, last_index = time, call.invoke.index
-        columns["latency"].append(max(0, completion.time - call.invoke.time) // US)
-        columns["ending"].append(call.ending)
-        columns["f"].append(names["f"].number(call.invoke.f))
-        columns["process"].append(names["process"].number(call.client))
-        columns["key"].append(names["key"].number(call.invoke.key))
-        columns["node"].append(names["node"].number(call.invoke.node or completion.node))
-        columns["error"].append(names["error"].number(completion.error))
-    return Points(columns, {name: table.list() for name, table in names.items()}, len(completed), len(kept))
+        columns["index"].append(call.index - last_index)
+        last_time, last_index = time, call.index
+        columns["latency"].append(max(0, (view.end if is_open else call.last_time) - call.invoke.time) // US)
+        columns["ending"].append(Ending.OPEN if is_open else Ending[call.outcome.upper()])
+        columns["f"].append(names["f"].number("check" if call.f == LOST else call.f))
+        columns["process"].append(names["process"].number(view.timeline.client(call.process)))
+        columns["key"].append(names["key"].number(call.key))
+        columns["node"].append(names["node"].number(call.node))
+        token = call.value.get("token")
+        columns["asked"].append(names["asked"].number("" if token is None else f"token {token}"))
+        columns["answer"].append(names["answer"].number(_answer(call)))
+    tables = {name: table.list() for name, table in names.items()}
+    return Points(columns, tables, periods, len(view.operations), len(kept))
 
 
-def _thinned(calls: list[Call]) -> list[Call]:
-    """Downsample, keeping the calls of unknown outcome, the slowest calls and an even sample of the rest."""
-    keep = [call for call in calls if call.ending is Ending.INFO][: POINTS_MAX // 2]
-    rest = [call for call in calls if call.ending is not Ending.INFO]
-    slowest = sorted(rest, key=_latency, reverse=True)[: POINTS_MAX // 10]
-    taken = {id(call) for call in slowest}
-    rest = [call for call in rest if id(call) not in taken]
-    room = POINTS_MAX - len(keep) - len(slowest)
-    keep += slowest + [rest[number * len(rest) // room] for number in range(min(room, len(rest)))]
-    return sorted(keep, key=lambda call: call.invoke.index)
+def _answer(call: Operation) -> str:
+    if call.completion is None:
+        return "no answer"
+    if is_failure(call) and call.error:  # uncut, so that a search finds any part of it
+        return f"{'failed' if call.outcome == 'fail' else 'outcome unknown'}, {call.error}"
+    return call_words.outcome(call)
+
+
+def _thinned(
+    calls: Sequence[Operation], violations_ns: Sequence[int]
+) -> tuple[Sequence[Operation], list[tuple[float, float]] | None]:
+    """Return the calls around the violations, those of unknown outcome, the slowest, and an even sample of the rest."""
+    if len(calls) <= POINTS_MAX:
+        return calls, None
+    kept: dict[int, Operation] = {}
+    periods = []
+    for time_ns in violations_ns:
+        middle = bisect_left(calls, time_ns, key=lambda call: call.invoke.time)
+        radius = POINTS_MAX // (6 * len(violations_ns))
+        near = calls[max(0, middle - radius) : middle + radius]
+        start_ns, end_ns = near[0].invoke.time, near[-1].invoke.time
+        kept |= {call.index: call for call in calls[: middle + radius] if start_ns <= call.last_time}
+        periods.append((start_ns / 1e6, end_ns / 1e6))
+    unknown = [call for call in calls if call.outcome == "info"][: POINTS_MAX // 3]
+    slowest = heapq.nlargest(POINTS_MAX // 10, calls, key=lambda call: call.last_time - call.invoke.time)
+    kept |= {call.index: call for call in (*unknown, *slowest)}
+    rest, room = [call for call in calls if call.index not in kept], POINTS_MAX - len(kept)
+    sample = (rest[number * len(rest) // room] for number in range(room))
+    return sorted([*kept.values(), *sample], key=lambda call: call.index), periods
 
 
 def _latency(call: Call) -> int:
@@ -177,26 +204,3 @@ _PERCENTILES = (("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("max", 1.0))
 def _percentile(ordered: Sequence[float], share: float) -> float:
     """Return the nearest-rank percentile of sorted values."""
     return ordered[max(0, math.ceil(share * len(ordered)) - 1)]
-
-
-def lane_columns(lane: Lane, processes: InternTable, nodes: InternTable, endings: InternTable) -> dict[str, Any]:
-    """Encode one key's grants as columns in µs: starts as deltas, other times relative to the grant."""
-    columns: dict[str, Any] = {"key": lane.key, "rows": lane.rows, "total": lane.total}
-    names = ("start", "end", "believed", "invoked", "token", "process", "node", "index", "row", "red", "released")
-    columns |= {name: [] for name in names}
-    last = last_token = last_index = 0
-    for grant in lane.grants:
-        start = grant.start // US
-        columns["start"].append(start - last)
-        columns["end"].append(grant.end // US - start)
-        columns["believed"].append((grant.believed - grant.end) // US)
-        columns["invoked"].append(start - grant.invoked // US)
-        columns["token"].append(grant.token - last_token)
-        columns["process"].append(processes.number(grant.client))
-        columns["node"].append(nodes.number(grant.node))
-        columns["index"].append(grant.index - last_index)
-        columns["row"].append(grant.row)
-        columns["red"].append(int(grant.red))
-        columns["released"].append(endings.number(grant.released))
-        last, last_token, last_index = start, grant.token, grant.index
-    return columns

@@ -73,6 +73,8 @@ def _bugs(found: SuiteFindings, directory: Path) -> Iterator[_Bug]:
 
 def _embedded(finding: Path) -> str | None:
     """Return a finding's picture as the source of an image, in which even a tampered file cannot run a script."""
+    if not RunFolder(finding).report.is_file():  # the numbers in that of an earlier release are not those of `Seen`
+        return None
     try:
         return "data:image/svg+xml;base64," + base64.b64encode((finding / "picture.svg").read_bytes()).decode()
     except OSError:

@@ -1,14 +1,13 @@
-"use strict";
-// Draws the plots from the embedded data. They share one time window, [view.from, view.to] in ms, which alone
-// determines what is drawn. Text reaches the page only through textContent and canvas, never as HTML.
+// Draws the plots of the whole run from the data that moments.js has read. They share one time window,
+// [view.from, view.to] in ms, which alone determines what is drawn.
 (() => {
-  const data = JSON.parse(document.getElementById("data").textContent);
   const LEFT = 132, RIGHT = 12, AXIS = 22;
   const END = Math.max(data.end, 1);
   const SHORTEST_MS = Math.min(1, END);
   const view = { from: 0, to: END };
   const leaderRows = 1 + Math.max(0, ...data.leaders.map((leader) => leader.row));
-  const cited = new Set(data.cited);
+  const wrong = new Set(data.wrong);
+  let selected = null;
   const ENDINGS = ["ok", "fail", "info"];
   const KINDS = ["partition", "kill", "pause", "clock", "disk", "network"];
   const HUES = [262, 24, 200, 48, 120, 320, 90, 180, 290, 60];
@@ -18,32 +17,18 @@
   let theme = {};
   function readTheme() {
     const style = getComputedStyle(document.documentElement);
-    for (const name of ["ink", "soft", "line", "grid", "card", "ok", "fail", "info", "open", "red", "accent", "bar-ink", "bar-light", "bar-saturation"])
+    for (const name of ["ink", "soft", "line", "grid", "card", "ok", "fail", "info", "open", "red", "accent", "bar-ink"])
       theme[name] = style.getPropertyValue("--" + name).trim();
     theme.dark = style.colorScheme.includes("dark");
-    theme.clients = [];
     sprites.clear();
   }
 
-  function accumulate(column) {
-    let sum = 0;
-    return column.map((difference) => (sum += difference));
-  }
-
-  const columns = data.points.columns, names = data.points.names;
-  const points = { count: columns.time.length, time: accumulate(columns.time).map((us) => us / 1000), index: accumulate(columns.index), latency: columns.latency.map((us) => Math.max(us, 1) / 1000), ending: columns.ending, f: columns.f, process: columns.process, key: columns.key, node: columns.node, error: columns.error };
-  const lanes = data.lanes.map((lane) => {
-    const start = accumulate(lane.start), token = accumulate(lane.token), index = accumulate(lane.index);
-    const grants = start.map((us, i) => ({ start: us / 1000, end: (us + lane.end[i]) / 1000, believed: (us + lane.end[i] + lane.believed[i]) / 1000, invoked: (us - lane.invoked[i]) / 1000, token: token[i], index: index[i], process: lane.process[i], node: data.nodes[lane.node[i]], row: lane.row[i], red: lane.red[i], released: data.endings[lane.released[i]] }));
-    return { key: lane.key, rows: lane.rows, grants, longest: grants.reduce((most, grant) => Math.max(most, grant.believed - grant.start), 0) };
-  });
   const faultKinds = [...new Set(data.faults.map((fault) => fault.kind))];
 
   // Scales and small helpers -------------------------------------------------------------------------------------
 
   const x = (time, width) => LEFT + ((time - view.from) / (view.to - view.from)) * (width - LEFT - RIGHT);
   const timeAt = (px, width) => view.from + ((px - LEFT) / (width - LEFT - RIGHT)) * (view.to - view.from);
-  const clamp = (value, low, high) => Math.min(high, Math.max(low, value));
   // Hues near red are reserved for violations.
   const hueOf = (number) => 32 + ((number * 137.508 + 170) % 296);
   const hueOfKind = (kind) => HUES[(KINDS.includes(kind) ? KINDS.indexOf(kind) : KINDS.length + faultKinds.indexOf(kind)) % HUES.length];
@@ -64,9 +49,6 @@
     const decimals = clamp(Math.ceil(-Math.log10(step / 1000) - 1e-9), 0, 6);
     return (ms / 1000).toFixed(decimals) + " s";
   }
-  const precise = (ms) => (ms / 1000).toFixed(3) + " s";
-  const duration = (ms) => (ms >= 1000 ? (ms / 1000).toPrecision(3) + " s" : ms >= 0.01 ? ms.toPrecision(3) + " ms" : (ms * 1000).toFixed(0) + " µs");
-  const number = (value) => value.toLocaleString("en");
   // Returns the first of the alternative labels that fits without truncation.
   const fits = (context, wordings, width) => wordings.find((text) => context.measureText(text).width <= width);
   function fit(context, text, width) {
@@ -110,6 +92,7 @@
         const from = x(fault.start, width), to = x(fault.end, width);
         context.fillStyle = kindColour(fault.kind, theme.dark ? 0.13 : 0.09); context.fillRect(from, 0, Math.max(1, to - from), plot);
       }
+      if (selected) { context.fillStyle = theme.accent; context.globalAlpha = 0.16; context.fillRect(x(selected[0], width), 0, Math.max(2, x(selected[1], width) - x(selected[0], width)), plot); context.globalAlpha = 1; }
       context.setLineDash([3, 3]);
       for (const phase of data.phases) {
         if (phase.time <= 0.005 * END || phase.name === "end") continue;
@@ -126,14 +109,14 @@
     context.fillText(fit(context, text, LEFT - 14), 0, middle);
   }
 
-  function bar(context, from, to, top, height, colour, wordings, ink, whole = false) {
+  function bar(context, from, to, top, height, colour, wordings, ink) {
     const width = Math.max(to - from, 1.2);
     context.fillStyle = colour; context.beginPath();
     if (width > 5) context.roundRect(from, top, width, height, 3); else context.rect(from, top, width, height);
     context.fill();
     const shownFrom = Math.max(from, LEFT), room = Math.min(to, context.canvas.clientWidth - RIGHT) - shownFrom - 8;
     if (room < 10) return;
-    const text = fits(context, wordings, room) ?? (whole || room < 30 ? "" : fit(context, wordings[0], room));
+    const text = fits(context, wordings, room) ?? (room < 30 ? "" : fit(context, wordings[0], room));
     context.fillStyle = ink; context.textAlign = "left"; context.fillText(text, shownFrom + 5, top + height / 2 + 0.5);
   }
 
@@ -239,46 +222,6 @@
     },
   };
 
-  // A whole run has thousands of bars that are too thin for rounded corners or labels. For speed they are drawn on
-  // whole pixels and with few colours, each of which the browser parses once.
-  function clientColour(process) {
-    const hue = Math.round(hueOf(process) / 4) * 4;
-    return theme.clients[hue] ??= `hsl(${hue} ${theme["bar-saturation"]} ${theme["bar-light"]})`;
-  }
-  const holderPanel = {
-    canvas: $("holders"),
-    tops() { let top = 4; return lanes.map((lane) => { const from = top; top += this.laneHeight(lane) + 6; return from; }); },
-    laneHeight: (lane) => (lanes.length > 16 && lane.rows === 1 ? 16 : Math.max(24, lane.rows * 17)),
-    height() { return (lanes.length ? lanes.reduce((sum, lane) => sum + this.laneHeight(lane) + 6, 4) : 30) + AXIS; },
-    draw() {
-      const height = this.height(), [context, width] = prepare(this.canvas, height), tops = this.tops();
-      frame(context, width, height);
-      lanes.forEach((lane, i) => label(context, lane.key, tops[i] + this.laneHeight(lane) / 2));
-      clipped(context, width, height - AXIS, () => lanes.forEach((lane, i) => {
-        const rowHeight = this.laneHeight(lane) / lane.rows, starts = lane.starts ??= lane.grants.map((grant) => grant.start);
-        const first = lowerBound(starts, view.from - lane.longest), last = lowerBound(starts, view.to);
-        for (const red of [0, 1]) for (let g = first; g < last; g++) {
-          const grant = lane.grants[g];
-          if (grant.red !== red || grant.believed < view.from) continue;
-          const top = tops[i] + grant.row * rowHeight + 1, inner = rowHeight - 2, end = x(grant.end, width);
-          if (grant.believed > grant.end) { context.fillStyle = red ? theme.red : theme.soft; context.fillRect(end, top + inner / 2 - 1, x(grant.believed, width) - end, 2); }
-          const start = x(grant.start, width), colour = red ? theme.red : clientColour(grant.process);
-          if (end - start <= 5) { context.fillStyle = colour; context.fillRect(Math.round(start), top, Math.max(1, Math.round(end - start)), inner); continue; }
-          bar(context, start, end, top, inner, colour, [`#${grant.token} · ${data.processes[grant.process]}`, `#${grant.token}`], red ? "#fff" : theme["bar-ink"], true);
-        }
-      }));
-    },
-    at(px, py, width) {
-      const tops = this.tops(), i = lanes.findIndex((lane, j) => py >= tops[j] && py < tops[j] + this.laneHeight(lane));
-      if (i < 0) return null;
-      const lane = lanes[i], time = timeAt(px, width), slack = (3 / (width - LEFT - RIGHT)) * (view.to - view.from);
-      const row = Math.floor((py - tops[i]) / (this.laneHeight(lane) / lane.rows));
-      const grant = lane.grants.filter((one) => one.row === row && one.start - slack <= time && time <= one.believed + slack).sort((a, b) => b.red - a.red || Math.abs(a.start - time) - Math.abs(b.start - time))[0];
-      if (!grant) return null;
-      return [`key ${lane.key} · token ${grant.token}${grant.red ? " · part of a violation" : ""}`, `client ${data.processes[grant.process]}${grant.node ? " at " + grant.node : ""} · event ${grant.index}`, `asked ${precise(grant.invoked)}, granted ${precise(grant.start)}`, `held ${duration(grant.end - grant.start)}, until ${precise(grant.end)}`, grant.believed > grant.end && `and possibly relied on for ${duration(grant.believed - grant.end)} more`, grant.released ? `release: ${grant.released}` : "never released by its client"].filter(Boolean).join("\n");
-    },
-  };
-
   const sprites = new Map();
   const hiddenEndings = new Set(), hiddenOps = new Set();
   function shape(context, f, size) {
@@ -325,9 +268,9 @@
       }
       const first = lowerBound(points.time, view.from), last = lowerBound(points.time, view.to);
       clipped(context, width, height - AXIS, () => {
-        // Circle the operations that the finding cites.
+        // Circle the wrong answers.
         context.strokeStyle = theme.red; context.lineWidth = 2;
-        if (cited.size) for (let i = first; i < last; i++) if (cited.has(points.index[i])) { context.beginPath(); context.arc(x(points.time[i], width), this.y(points.latency[i]), 8, 0, 7); context.stroke(); }
+        if (wrong.size) for (let i = first; i < last; i++) if (wrong.has(points.index[i])) { context.beginPath(); context.arc(x(points.time[i], width), this.y(points.latency[i]), 8, 0, 7); context.stroke(); }
         context.lineWidth = 1; context.globalAlpha = 0.8;
         if (last - first > SHAPES_MAX) return context.drawImage(this.cloud(first, last, width, height), 0, 0);
         for (let ending = 0; ending < 3; ending++) if (!hiddenEndings.has(ending)) for (let i = first; i < last; i++)
@@ -353,13 +296,13 @@
       const first = lowerBound(points.time, timeAt(px, width) - span), last = lowerBound(points.time, timeAt(px, width) + span);
       let best = -1, nearest = 81;
       for (let i = first; i < last; i++) {
-        if (hiddenEndings.has(points.ending[i]) || hiddenOps.has(points.f[i])) continue;
+        if (points.ending[i] === OPEN || hiddenEndings.has(points.ending[i]) || hiddenOps.has(points.f[i])) continue;
         const distance = (x(points.time[i], width) - px) ** 2 + (this.y(points.latency[i]) - py) ** 2;
         if (distance < nearest) { nearest = distance; best = i; }
       }
       if (best < 0) return null;
-      const error = names.error[points.error[best]], key = names.key[points.key[best]], node = names.node[points.node[best]];
-      return [`${names.f[points.f[best]]}${key === null ? "" : " " + key} → ${ENDINGS[points.ending[best]]}${error ? ": " + error : ""}`, `${duration(points.latency[best])}, from ${precise(points.time[best])}`, `client ${names.process[points.process[best]]}${node ? " at " + node : ""} · event ${points.index[best]}`].join("\n");
+      const node = names.node[points.node[best]];
+      return [callText(best), `${duration(points.latency[best])}, from ${precise(points.time[best])}`, `client ${names.process[points.process[best]]}${node ? " at " + node : ""} · event ${points.index[best]}`].join("\n");
     },
   };
 
@@ -407,15 +350,16 @@
     for (const fault of data.faults) if (fault.state !== "skipped") { context.fillStyle = kindColour(fault.kind, 0.22); context.fillRect(toX(fault.start), 0, Math.max(1, toX(fault.end) - toX(fault.start)), OVERVIEW); }
     stack(context, toX, (value) => OVERVIEW - 2 - (value / top) * (OVERVIEW - 6));
     context.textAlign = "left"; context.fillStyle = theme.soft; context.fillText("whole run", 0, OVERVIEW / 2);
-    for (const lane of lanes) for (const grant of lane.grants) if (grant.red) { context.fillStyle = theme.red; context.fillRect(toX(grant.start) - 1, 0, 2, OVERVIEW); }
     const from = toX(view.from), to = toX(view.to);
     context.fillStyle = theme.card; context.globalAlpha = 0.72; context.fillRect(LEFT, 0, from - LEFT, OVERVIEW); context.fillRect(to, 0, width - RIGHT - to, OVERVIEW); context.globalAlpha = 1;
+    context.fillStyle = theme.red;
+    for (const time of data.violations) context.fillRect(toX(time) - 1, 0, 2, OVERVIEW);
     context.strokeStyle = theme.accent; context.lineWidth = 1.5; context.beginPath(); context.roundRect(from, 1, Math.max(3, to - from), OVERVIEW - 2, 4); context.stroke(); context.lineWidth = 1;
   }
 
   // Zoom, pan, tooltips -----------------------------------------------------------------------------------------
 
-  const panels = [faultPanel, clockPanel, holderPanel, latencyPanel, ratePanel].filter((panel) => panel.canvas);
+  const panels = [faultPanel, clockPanel, latencyPanel, ratePanel].filter((panel) => panel.canvas);
   let asked = false;
   function redraw() {
     if (asked) return;
@@ -451,6 +395,7 @@
   }
   const activeFaults = (time) => data.faults.filter((fault) => fault.state !== "skipped" && fault.start <= time && time <= fault.end).map(faultText).join("\n\n");
 
+  const select = viewers.viewer(section.querySelector(".moment"), (from, to) => { selected = to === Infinity ? null : [from, to]; redraw(); });
   let drag = null;
   for (const panel of panels) {
     panel.canvas.addEventListener("pointerdown", (event) => {
@@ -470,8 +415,8 @@
     panel.canvas.addEventListener("pointerup", (event) => {
       if (drag && !drag.moving && Math.abs(event.clientX - drag.start) > 5) {
         const ends = [drag.start, event.clientX].map((px) => timeAt(clamp(px - drag.box.left, LEFT, drag.box.width - RIGHT), drag.box.width)).sort((a, b) => a - b);
-        show(...ends);
-      }
+        show(...ends); select(...ends);
+      } else if (drag && !drag.moving) select(...[-4, 4].map((px) => timeAt(drag.start + px - drag.box.left, drag.box.width)));
       drag = null; brush.style.display = "none";
     });
     panel.canvas.addEventListener("pointercancel", () => { drag = null; brush.style.display = "none"; });
@@ -501,12 +446,12 @@
   section.addEventListener("keydown", (event) => {
     const step = (view.to - view.from) / 5;
     const action = { "+": ACTIONS.in, "=": ACTIONS.in, "-": ACTIONS.out, 0: ACTIONS.all, ArrowLeft: () => pan(-step), ArrowRight: () => pan(step) }[event.key];
-    if (action && !event.ctrlKey && !event.metaKey) { event.preventDefault(); action(); }
+    if (action && !event.target.closest(".moment") && !event.ctrlKey && !event.metaKey) { event.preventDefault(); action(); }
   });
   for (const button of document.querySelectorAll(".show")) button.addEventListener("click", () => {
     const rows = [...button.closest("details").querySelectorAll("tr[data-from]")];
     const from = Math.min(...rows.map((row) => row.dataset.from * 1e3)), to = Math.max(...rows.map((row) => row.dataset.to * 1e3)), margin = Math.max((to - from) * 0.25, 5);
-    show(Math.max(0, from - margin), Math.min(END, to + margin));
+    show(Math.max(0, from - margin), Math.min(END, to + margin)); select(from, to);
     section.scrollIntoView({ behavior: "smooth" });
   });
   for (const button of document.querySelectorAll("[data-save]")) button.addEventListener("click", () => {
@@ -551,9 +496,9 @@
 
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", restyle);
   addEventListener("resize", redraw);
-  addEventListener("beforeprint", () => { for (const one of document.querySelectorAll("details.finding, details.others")) one.open = true; restyle(); });
+  addEventListener("beforeprint", () => { for (const one of document.querySelectorAll("details.finding, details.others, details.entry")) one.open = true; restyle(); });
   matchMedia("print").addEventListener("change", restyle);
-  if (data.focus) show(...data.focus);
+  select(-Infinity, Infinity);
   restyle();
   openNamed();
 })();

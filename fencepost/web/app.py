@@ -80,12 +80,17 @@ class Pages:
             "/": self.findings,
             "/findings/{name}": self.finding,
             "/findings/{name}/picture.svg": self.picture,
+            "/findings/{name}/report.html": self.file_of_finding,
+            "/findings/{name}/nodes/{node}/{file}": self.file_of_finding,
+            "/findings/{name}/clients/{file}": self.file_of_finding,
             "/releases": self.releases,
             "/runs": self.runs,
             "/runs/{scenario}/{time}/{file}": self.file,
             "/runs/{scenario}/{time}/cases/{case}/{file}": self.file,
             "/runs/{scenario}/{time}/nodes/{node}/{file}": self.file,
             "/runs/{scenario}/{time}/cases/{case}/nodes/{node}/{file}": self.file,
+            "/runs/{scenario}/{time}/clients/{file}": self.file,
+            "/runs/{scenario}/{time}/cases/{case}/clients/{file}": self.file,
             "/live": self.live,
         }
         # Reports ask for an icon, as pages without one do.
@@ -149,6 +154,7 @@ class Pages:
             repro=repro,
             bad=bad if bad is not None and self._has_report(bad) else None,
             good=good,
+            has_report=RunFolder(self._findings / one.id).report.is_file(),
         )
 
     def _has_report(self, run: Run) -> bool:
@@ -196,8 +202,7 @@ class Pages:
 
     async def file(self, request: Request) -> Response:
         run = self._runs.named(f"{request.path_params['scenario']}/{request.path_params['time']}")
-        name, node = request.path_params["file"], request.path_params.get("node")
-        if run is None or (node is None and name not in FILES):
+        if run is None:
             raise HTTPException(404)
         folder = RunFolder(self._store / run.folder)
         if (case := request.path_params.get("case")) is not None:
@@ -205,12 +210,10 @@ class Pages:
             if case not in cases:
                 raise HTTPException(404)
             folder = cases[case]
-        path = folder.path / name if node is None else node_logs.files(folder).get(node)
-        if path is None or path.name != name or not path.is_file() or path.is_symlink():
-            raise HTTPException(404)
-        if name == "report.html":  # it has its own content security policy
-            return FileResponse(path, media_type="text/html")
-        return FileResponse(path, media_type="text/plain; charset=utf-8")
+        return _file(folder, request)
+
+    async def file_of_finding(self, request: Request) -> Response:
+        return _file(RunFolder(self._findings / self._finding(request).id), request)
 
     async def live(self, request: Request) -> Response:
         return self._page("live.html", "live", runs=self._in_progress())
@@ -239,6 +242,19 @@ class Pages:
             here=here, count_all=len(runs), going=len(self._runs.in_progress()), store=str(self._store), **values
         )
         return HTMLResponse(text)
+
+
+def _file(folder: RunFolder, request: Request) -> Response:
+    """Return the requested one of a directory's `FILES` and logs."""
+    offered = (*(folder.path / name for name in FILES), *node_logs.files(folder, clients=True).values())
+    parts = request.path_params
+    within = "clients" if request.url.path.split("/")[-2] == "clients" else ""
+    path = folder.path / (f"nodes/{parts['node']}" if "node" in parts else within) / parts.get("file", "report.html")
+    if path not in offered or not path.is_file() or path.is_symlink():
+        raise HTTPException(404)
+    if path == folder.report:  # it has its own content security policy
+        return FileResponse(path, media_type="text/html")
+    return FileResponse(path, media_type="text/plain; charset=utf-8")
 
 
 def _wanted(request: Request, names: Sequence[str]) -> dict[str, str]:

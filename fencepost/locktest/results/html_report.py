@@ -13,6 +13,7 @@ from fencepost.locktest.results.result import Failure, LockTestResult
 from fencepost.locktest.results.search_plots import SearchPlots
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results import stored_picture
 
 _MISTAKES = Path(__file__).parents[2] / "docs/guides/mistakes.md"
 
@@ -35,6 +36,7 @@ def _evidence(entry: BugEntry, failure: Failure, folder: Path, directory: Path) 
     run = RunFolder(folder / failure.folder)
     mistake = entry.docs.partition("#")[2].replace("-", " ")
     return {
+        "picture": stored_picture.of(entry, run),
         "mistake": mistake,
         "fix": mistake and _section(mistake),
         "report": os.path.relpath(run.report, directory),

@@ -54,7 +54,7 @@ def run_info(outcome: Outcome) -> report.RunInfo:
     """Collect the run's metadata and notices for the report."""
     scenario = outcome.scenario
     stored = StoredRun(outcome.folder)
-    options = stored.drawing_options
+    options = stored.diagnosis_options
     promises = options.promises
     leased = promises is None or promises.lease != "never"
     subject = outcome.folder.subject()
@@ -71,14 +71,13 @@ def run_info(outcome: Outcome) -> report.RunInfo:
         "keys": str(scenario.workload.keys),
         **({"lease": f"{scenario.workload.lease_ms / 1000:g} s"} if leased else {}),
         "clock error": f"{scenario.clock_error:.3g}",
+        **({} if outcome.enough is None else {"stopped": "at the first violation"}),
     }
     notices = []
     if outcome.failure is not None:
         notices.append(f"Fencepost failed, so this report covers only what was recorded: {outcome.failure}")
     if outcome.interrupted is not None:
         notices.append(f"{outcome.interrupted} ended this run early: this report covers what was recorded until then.")
-    if outcome.enough is not None:
-        notices.append(f"The workload was stopped once a check had noticed an earlier violation: {outcome.enough}.")
     if outcome.results is not None:
         notices += [f"Coverage is too low: {cause}" for cause in outcome.results.below_floor]
     return report.RunInfo(
@@ -106,7 +105,7 @@ def _expectation(outcome: Outcome) -> str | None:
 
 def write_report(path: Path, events: Sequence[Event], results: dict[str, object], about: report.RunInfo) -> str | None:
     """Write the HTML report. A failure must not change the verdict, so log it and return its description."""
-    if about.folder is not None:
+    if about.folder is not None and not about.folder_url:
         about = replace(about, folder_url=f"{os.path.relpath(about.folder.path, path.parent)}/")
     try:
         write_text(path, report.render(events, results, about))

@@ -17,6 +17,7 @@ import pytest
 from rich.console import Console
 
 from checker.history import Event
+from checker.options import Options
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost import scenario as scenarios
 from fencepost import worker_pools
@@ -28,7 +29,9 @@ from fencepost.fuzzing.simulated.fuzz import Job, JobResult, Tally
 from fencepost.fuzzing.simulated.simulated_run import SimulatedRun, simulate
 from fencepost.fuzzing.simulated.variants import mutate, seeds_of, variant
 from fencepost.lockd_tools import kill_matrix as matrix
-from fencepost.report import explanation, operation_diagram, timeline_drawing
+from fencepost.report import explanation, operation_diagram, picture_svg, run_entries
+from fencepost.report.descriptions import Recorded
+from fencepost.report.history_view import HistoryView
 from fencepost.runs import quorum_recovery, runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.rules.validation import rule_violations
@@ -323,12 +326,10 @@ def test_a_failure_is_made_small_and_fails_the_same_way(tmp_path: Path) -> None:
     assert "part of the finding" in story
     tokens = {operation.token for operation in finding.operations}
     assert all(f", token {token}\n" in story for token in tokens), "where they came from"
-    picture = timeline_drawing.svg(explanation.explain_finding(finding.claim, finding, run.events), alone=True)
+    view = HistoryView.of(run.events, Options())
+    picture = picture_svg.drawn(run_entries.entry_of(Recorded(finding, view)), view).svg
     assert ElementTree.fromstring(picture).tag == "{http://www.w3.org/2000/svg}svg"
-    # The search's time decides which violation remains. An unanswered acquire has no hold to draw.
-    ends = (one.end for one in finding.operations if one.f == "acquire")
-    answered = all(end is not None and run.events[end].type == "ok" for end in ends)
-    assert ("both held it" in picture) == answered
+    assert "call wrong" in picture
 
 
 @pytest.mark.slow

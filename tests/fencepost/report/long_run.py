@@ -19,7 +19,7 @@ def _renumbered(event):
     return replace(event, value={**value, "fault": f"other-{value['fault']}"}) if "fault" in value else event
 
 
-def long_report(operations):
+def long_report(operations, folder=None):
     """Of some minutes on many keys, with the two holders of k1 among them."""
     keys = tuple(f"other{number}" for number in range(60))
     # More than are wanted, since the run ends with its time.
@@ -28,4 +28,5 @@ def long_report(operations):
     others = map(_renumbered, load[:last])
     mixed = sorted([*two_holders().events(), *others], key=lambda event: event.time)
     events = [replace(event, index=index) for index, event in enumerate(mixed)]
-    return render(events, checker.check(events, ["mutual-exclusion"]).to_dict(), RunInfo(title="night"))
+    results = checker.check(events, ["mutual-exclusion"]).to_dict()
+    return render(events, results, RunInfo(title="night", folder=folder))

@@ -9,12 +9,11 @@ import re
 import pytest
 
 import checker
-from checker import severity
 from checker.promises import Promises
-from fencepost.report import RunInfo, explanation, operation_diagram, render, timeline_drawing
+from fencepost.report import RunInfo, explanation, operation_diagram, render
 from fencepost.report.call_pairing import pair
 from fencepost.report.phrases import format_seconds
-from tests.fencepost.pages import HOSTILE, Page
+from tests.fencepost.pages import Page
 from tests.fencepost.report import wording
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import fencepost, written
@@ -149,14 +148,12 @@ def test_the_first_screen_has_the_headline_both_holders_and_the_fault():
     for words in (
         "client 3",
         "client 8",
-        "holds k1, token 41",
-        "holds k1, token 42",
+        "acquire: granted, token 41",
+        "acquire: granted, token 42",
         "name: night",
     ):
         assert words in first
-    data = Page(page).data
-    assert data["focus"][0] < 9_001 < data["focus"][1] < 12_000
-    assert data["cited"] == [event.index for event in events if event.type == "invoke"]
+    assert Page(page).data["wrong"] == [event.index for event in events if event.type == "invoke"][-1:]
 
 
 def test_a_follower_that_passes_a_grant_on_does_not_lead_until_its_own_election():
@@ -188,23 +185,6 @@ def test_two_leaders_of_one_term_are_drawn_side_by_side():
         ("n1", 0, 32),
         ("n2", 1, 32),
     ]
-
-
-@pytest.mark.parametrize("lasts_ms", [4, 80, 840])
-@pytest.mark.parametrize("begins_ms", [8_990, 9_126, 9_955])
-def test_words_stand_beside_the_second_holders_number(begins_ms, lasts_ms):
-    tale = dataclasses.replace(told(two_holders()), both=(begins_ms * 1_000_000, (begins_ms + lasts_ms) * 1_000_000))
-    words = re.search(r'<text x="([0-9.]+)"[^>]*class="both">([^<]+)', timeline_drawing.svg(tale))
-    middle, half = float(words[1]), len(words[2]) * timeline_drawing.CHARACTER / 2
-    number = timeline_drawing._x(tale, tale.both[0])
-    assert not middle - half < number < middle + half
-    assert middle - half >= timeline_drawing.LABELS
-
-
-def test_names_of_users_stay_text_in_the_picture():
-    drawn = timeline_drawing.svg(told(two_holders(HOSTILE)))
-    assert HOSTILE not in drawn
-    assert "&lt;/script&gt;" in drawn
 
 
 def test_explain_tells_of_a_history_and_of_none(tmp_path):
@@ -258,7 +238,7 @@ def test_a_client_keeps_its_number_after_an_unknown_outcome():
     page = Page(render(script.events(), results.to_dict(), RunInfo()))
     assert "- client 1 (n1) acquire" in page.text
     assert not re.search("(?i)(client|process) 3", page.text)
-    assert sorted(map(str, page.data["processes"])) == ["0", "1"]
+    assert sorted(map(str, page.data["points"]["names"]["process"])) == ["0", "1"]
     assert "client_1" in operation_diagram.mermaid(script.events(), results.claims["mutual-exclusion"].findings[0])
 
 
@@ -287,7 +267,7 @@ def test_a_report_leads_with_the_safety_violation_and_has_the_warnings_after_it(
     results = dataclasses.replace(checked, claims=claims, warnings=("release raised LockError (3 times)",))
     page = render(events, results.to_dict(), RunInfo(notices=["SIGINT ended this run"]))
     body = page[page.index("<body>") :]
-    parts = (severity.headline_of(results), "<h1>", "</span> fencing</span>", "SIGINT", 'class="steps"', "LockError")
+    parts = ("</span> unsafe</span>", "<h1>", "SIGINT", 'class="lanes"', "<b>fencing", "LockError")
     positions = [body.index(part) for part in parts]
     assert positions == sorted(positions)
     assert body.index('<th scope="row">fencing') < body.index('<th scope="row">available')

@@ -14,7 +14,6 @@ from fencepost.report import RunInfo, render
 from fencepost.report.call_pairing import pair
 from fencepost.report.clocks import SAMPLES_MAX, offsets
 from fencepost.report.history_view import HistoryView
-from fencepost.report.key_lanes import GRANTS_MAX, LANES_MAX, lanes
 from fencepost.report.plot_data import POINTS_MAX, faults, points, rates
 from tests.fencepost.pages import HOSTILE, Page
 from tests.fencepost.synthetic import FAULTS, MS, Script, chaos
@@ -34,7 +33,7 @@ def test_a_page_shows_the_verdict_the_claims_and_what_the_plots_need() -> None:
     assert "fencepost repro x.yaml" in page.text
     for claim in CLAIMS:
         assert claim in page.text
-    assert {lane["key"] for lane in page.data["lanes"]} == {"a", "b", "c"}
+    assert set(page.data["points"]["names"]["key"]) == {"a", "b", "c"}
     assert [fault["kind"] for fault in page.data["faults"]] == [fault[0] for fault in FAULTS]
     assert [leader["term"] for leader in page.data["leaders"]] == [1, 2, 3, 5]
     assert page.data["calls"] == len(pair(events))
@@ -70,23 +69,22 @@ def test_nothing_that_a_user_wrote_becomes_markup(field: str) -> None:
     assert HOSTILE in page.text or HOSTILE in json.dumps(page.data, ensure_ascii=False).replace('\\"', '"')
 
 
-def test_violating_grants_are_red_and_no_others() -> None:
-    events = chaos(violate=True, operations=2_000)
-    page = Page(page_of(events))
-    red = sum(sum(lane["red"]) for lane in page.data["lanes"])
-    count = sum(len(lane["red"]) for lane in page.data["lanes"])
-    assert 0 < red < count / 10
-    assert "mutual-exclusion" in page.text
-    assert sum(sum(lane["red"]) for lane in Page(page_of(chaos(operations=2_000))).data["lanes"]) == 0
+def test_a_page_tells_its_violation_once_and_has_one_picture() -> None:
+    text = page_of(chaos(violate=True, operations=2_000))
+    page = Page(text)
+    assert (text.count('<svg class="lanes"'), page.tags.count("h1"), len(page.data["wrong"])) == (1, 1, 1)
+    assert text.count('class="step wrong"') == 1
+    calm = page_of(chaos(operations=2_000))
+    assert (Page(calm).data["wrong"], '<svg class="lanes"' in calm) == ([], False)
 
 
-def test_a_token_that_was_granted_twice_is_drawn_twice_in_red() -> None:
+def test_a_token_that_was_granted_twice_marks_both_grants() -> None:
     script = Script()
     for process, at in ((0, 10.0), (1, 500.0)):
         script.call(at, 5, process, "acquire", {"lease_ms": 100}, "ok", {"token": 1}, key="a")
         script.call(at + 20, 5, process, "release", {"token": 1}, "ok", key="a")
-    lane = lanes(HistoryView.of(script.events(), Options()).grants).lanes[0]
-    assert [(grant.client, grant.red, grant.end) for grant in lane.grants] == [(0, True, 30 * MS), (1, True, 520 * MS)]
+    view = HistoryView.of(script.events(), Options())
+    assert [(grant.client, grant.red, grant.end) for grant in view.grants] == [(0, True, 30 * MS), (1, True, 520 * MS)]
 
 
 def test_a_bar_ends_with_the_lease_and_shows_what_was_believed_beyond() -> None:
@@ -94,7 +92,7 @@ def test_a_bar_ends_with_the_lease_and_shows_what_was_believed_beyond() -> None:
     script.call(10, 5, 0, "acquire", {"lease_ms": 100}, "ok", {"token": 1}, key="a")
     script.call(300, 5, 0, "release", {"token": 1}, "fail", key="a", error="not-held")
     script.call(400, 5, 1, "acquire", {"lease_ms": 100}, "ok", {"token": 2}, key="a")
-    first, second = lanes(HistoryView.of(script.events(), Options()).grants).lanes[0].grants
+    first, second = HistoryView.of(script.events(), Options()).grants
     assert (first.start, first.end, first.believed) == (15 * MS, 110 * MS, 300 * MS)
     assert first.released == "fail: not-held"
     assert (second.in_force_until, second.released) == (500 * MS, "")
@@ -106,7 +104,7 @@ def test_a_release_that_surely_failed_leaves_a_grant_in_force() -> None:
         script.call(10, 5, 0, "acquire", {"lease_ms": 1000}, "ok", {"token": 1}, key="a")
         script.call(50, 5, 0, "release", {"token": 1}, type, key="a", error=error)
         script.call(100, 5, 1, "acquire", {"lease_ms": 1000}, "ok", {"token": 2}, key="a")
-        return [grant.red for grant in lanes(HistoryView.of(script.events(), Options()).grants).lanes[0].grants]
+        return [grant.red for grant in HistoryView.of(script.events(), Options()).grants]
 
     assert reds("fail", "no-leader") == [True, True]
     assert reds("info", "timeout") == [False, False]
@@ -116,7 +114,7 @@ def test_a_release_that_surely_failed_leaves_a_grant_in_force() -> None:
 def test_an_empty_history_makes_a_page() -> None:
     page = Page(render([], {"verdict": "unknown", "claims": {}}, RunInfo()))
     assert "No operations were recorded" in page.text
-    assert page.data["lanes"] == []
+    assert page.data["points"]["columns"]["time"] == []
 
 
 def test_a_damaged_history_makes_a_page() -> None:
@@ -134,17 +132,15 @@ def test_a_damaged_history_makes_a_page() -> None:
 
 @pytest.mark.slow
 def test_a_huge_history_is_thinned_out_and_says_so() -> None:
-    events = chaos(operations=110_000, seconds=600, keys=tuple(f"k{number}" for number in range(60)))
+    events = chaos(operations=POINTS_MAX * 3 // 2, seconds=600, keys=tuple(f"k{number}" for number in range(60)))
     calls = pair(events)
     assert len(calls) > POINTS_MAX
     results = {"verdict": "valid", "claims": {}, "operations": {"ok": 1}, "coverage": {}}
     text = render(events, results, RunInfo())
     page = Page(text)
-    assert len(text.encode()) < 4_000_000
-    assert f"{LANES_MAX} of 60 keys are drawn" in page.text
-    assert re.search(r"50,000 of [\d,]+ operations are drawn", page.text)
+    assert len(text.encode()) < 8_000_000
+    assert re.search(rf"{POINTS_MAX:,} of [\d,]+ operations are drawn", page.text)
     assert len(page.data["points"]["columns"]["time"]) == POINTS_MAX
-    assert sum(len(lane["start"]) for lane in page.data["lanes"]) <= GRANTS_MAX
     infos = sum(call.completion is not None and call.completion.type == "info" for call in calls)
     assert page.data["points"]["columns"]["ending"].count(2) == infos
     rate = page.data["rates"]
@@ -152,8 +148,8 @@ def test_a_huge_history_is_thinned_out_and_says_so() -> None:
 
 
 def test_points_can_be_put_together_again() -> None:
-    calls = pair(chaos(operations=200))
-    columns = points(calls).columns
+    view = HistoryView.of(chaos(operations=200), Options())
+    calls, columns = view.calls, points(view).columns
     time = index = 0
     for call, step, stride, latency in zip(calls, columns["time"], columns["index"], columns["latency"], strict=True):
         time, index = time + step, index + stride
@@ -256,7 +252,7 @@ def test_grants_whose_leases_nobody_told_are_not_red_for_being_kept() -> None:
     script = Script()
     for at, token in ((10, 1), (100, 2), (200, 3)):
         script.call(at, 5, token, "acquire", {}, "ok", {"token": token}, key="a")
-    assert [grant.red for grant in lanes(HistoryView.of(script.events(), Options()).grants).lanes[0].grants] == [
+    assert [grant.red for grant in HistoryView.of(script.events(), Options()).grants] == [
         False,
         False,
         False,

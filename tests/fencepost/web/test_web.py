@@ -109,7 +109,10 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     # Not `wait_for_function`, which the pages' security policy forbids.
     until(lambda: page.locator("img").evaluate("image => image.naturalWidth") > 0, "the picture")
     assert "Seen" in page.locator(".failure dt").all_inner_texts()
-    assert page.locator(".steps").count() == 0, "the entry has the steps already"
+    assert page.locator("img").count() == 1
+    page.click("text=The full report")
+    assert page.locator(".told .moment .wrong").count() == 1
+    page.go_back()
     page.click("text=the last good one")
     assert page.locator("h1").inner_text() == "the report"
 
@@ -228,6 +231,11 @@ def test_the_node_logs_that_a_report_links_are_served(address, store):
     paths = ("n1/timed.log", "n1/applied.jsonl", "n2/timed.log", "%2e%2e/versions.json")
     found = [status(address, f"/runs/partitions/2026-12-01T00-00-00Z/nodes/{path}") for path in paths]
     assert found == [200, 404, 404, 404]
+    (clients := home.parents[1] / "clients").mkdir()
+    for name in ("client-0.timed.log", "other.txt"):
+        (clients / name).write_text("")
+    paths = ("clients/client-0.timed.log", "clients/other.txt", "clients/report.html", "client-0.timed.log")
+    assert [status(address, f"/runs/partitions/2026-12-01T00-00-00Z/{path}") for path in paths] == [200, 404, 404, 404]
 
 
 def test_only_its_own_names_are_answered(address):

@@ -9,10 +9,12 @@ A statement of an unknown form fails, and so does an unknown row. These are not 
 
 import re
 
-from tests.fencepost.diagnosis.fact_check import calls, clusters, diagram, prose, requests, seen
+from tests.fencepost.diagnosis.fact_check import calls, clusters, diagram, picture, prose, requests, seen
 from tests.fencepost.diagnosis.fact_check.run import Run, quotes, value
 
-__all__ = ["Run", "check"]
+__all__ = ["Run", "check", "check_picture"]
+
+check_picture = picture.check
 
 CLAUSES = calls.CLAUSES | requests.CLAUSES | clusters.CLAUSES
 OF_OTHER_RUNS = ("Also", "After", "Needs", "Story", "Rerun")
