@@ -79,7 +79,7 @@ def test_the_runs_of_a_suite_come_back_from_its_workers(scheduler: str, tmp_path
         folder = Path(runs[name]["results"]["run"]["folder"])
         assert folder.parent == store / name
         assert fencepost("check", folder).returncode == runs[name]["results"]["run"]["exit_code"]
-        assert f"fencepost repro &#39;{folder}&#39;/repro.yaml" in (folder / "report.html").read_text()
+        assert f"fencepost repro &#39;{folder}/repro.yaml&#39;" in (folder / "report.html").read_text()
     assert len(list((store / "findings").glob("*/repro.yaml"))) == 1
 
 
