@@ -163,11 +163,44 @@ class Blame(Exchanges):
             own = self.client(call) == self.client(holder)
             if not own and (call.key not in (holder.key, "") or call.f == LOST):
                 continue
+            if call.key not in (holder.key, "") and self._spares_other_locks(call.f):
+                continue
             # A holder can end its grant without a request: it can stop its renewals, or close a file.
             silent = own and (call.f != LOST or self.on_files)
             if silent or not self.wire or not all(map(self.changed_nothing, self.lock_requests(call))):
                 found.append(call)
         return sorted(found, key=start_of)
+
+    def _spares_other_locks(self, action: str) -> bool:
+        """Return whether some other grant still excluded clients after its holder made this call on another lock."""
+        assert self.overlap is not None
+        calls = [call for call in self.history.operations if call.f == action and call.outcome == "ok"]
+        for key in self.history.by_key.keys() - {self.overlap[0].key}:
+            acquires = (call for call in self.history.by_key[key] if call.f == "acquire")
+            grant = None
+            for acquire in acquires:
+                if acquire.outcome == "ok":
+                    grant = acquire
+                elif grant is not None and refused(acquire) and self.client(acquire) != self.client(grant):
+                    between = (call for call in calls if grant.end < call.index and call.end < acquire.index)
+                    if any(call.key != key and self.client(call) == self.client(grant) for call in between):
+                        return True
+        return False
+
+    @cached_property
+    def late_call(self) -> tuple[Operation, int] | None:
+        """The last release or renewal before the overlap that succeeded after its lease, and how late it was (ns)."""
+        if self.overlap is None or self.promises is None or self.promises.lease != "ends":
+            return None
+        ends: dict[int, int] = {}
+        found = None
+        for call in self.history.by_key[self.overlap[1].key]:
+            if call.outcome != "ok" or call.f == LOST or call.end > self.overlap[1].index:
+                continue
+            if call.f != "acquire" and (late_ns := start_of(call) - ends.get(self.client(call), OPEN)) > 0:
+                found = call, late_ns
+            ends[self.client(call)] = end_of(call) + call.lease_ns if call.lease_ns else OPEN
+        return found
 
     @property
     def outwaited_lease(self) -> bool:

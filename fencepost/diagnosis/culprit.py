@@ -106,6 +106,8 @@ def _of_overlap(blame: Blame, holder: Operation, rival: Operation) -> Culprit | 
         return Culprit(rival)
     if blame.faults or blame.details.beside:  # any of several holders may have lost its permit
         return None
+    if blame.late_call is not None:  # the server may have gone on with an earlier expiry
+        return None
     if not blame.refusals:  # if it took long, the lock may have expired meanwhile
         return Culprit(rival) if end_of(rival) - end_of(holder) < ROUNDING_NS else None
     harmless = bool(blame.wire) and all(map(blame.is_harmless, blame.lock_requests(blame.refusals[-1])))

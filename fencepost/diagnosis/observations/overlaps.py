@@ -236,6 +236,16 @@ def _wait_ran_out(blame: Blame, _holder: Operation, rival: Operation) -> Observa
     )
 
 
+def _late_call(blame: Blame, _holder: Operation, _rival: Operation) -> Observation | None:
+    if blame.faults or blame.request is not None or blame.late_call is None:
+        return None
+    call, late_ns = blame.late_call
+    return Observation(
+        f"earlier, {blame.named(call)} had succeeded {seconds(late_ns)} after its lease ended",
+        "an expiry that is already under way must free only the lease that it was started for",
+    )
+
+
 #: The first match wins, so the rules with more direct evidence come first.
 _RULES = (
     _recovery,
@@ -252,4 +262,5 @@ _RULES = (
     _woken_by_waiter,
     _intervention,
     _wait_ran_out,
+    _late_call,
 )

@@ -198,6 +198,8 @@ class Case:
     title_of: Callable[[Evidence], str] | None = None
     #: Whether it is a generated sequence of actions, or has a fault at a request that another case revealed.
     generated: bool = False
+    #: Whether its steps have to keep their times, so that no fault can be added between them.
+    has_timetable: bool = False
 
     @property
     def name(self) -> str:

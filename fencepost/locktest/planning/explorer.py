@@ -137,7 +137,7 @@ class Explorer:
         """Return whether a run passed all checks, and whether its case would send the same requests again."""
         case = attempt.case
         races = CONTENTION in (case.row, case.event)
-        repeatable = case.forks and not case.own_server and not races
+        repeatable = case.forks and not case.own_server and not races and not case.has_timetable
         promised = case.waiver.claims.isdisjoint(EXCLUSION) and case.scenario.checks == self._subject.base.checks
         return repeatable and promised and not (attempt.violated or attempt.doubts or attempt.gap)
 

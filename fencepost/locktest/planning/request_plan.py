@@ -23,6 +23,7 @@ from fencepost.locktest.cases import (
     baseline_requests,
     combined_cases,
     contention_cases,
+    late_cases,
     neighbour_cases,
     node_cases,
     request_cases,
@@ -84,7 +85,8 @@ class RequestPlan:
             run = self._state.log.add(await self._executor.run(case), confirms=job.confirms)
             ended.set()
         alone = [[(cause, replace(case, alone=True))] * (RUNS_MAX - 1) for cause in run.causes]
-        if len(alone) == 1 and not case.waiver.claims and not (cause := alone[0][0][0]).proves_itself:
+        if len(alone) == 1 and not case.waiver.claims and (case.has_timetable or not alone[0][0][0].proves_itself):
+            cause = alone[0][0][0]
             # If this shorter rerun does not repeat the violation, the next one runs whole.
             shown_s = max((one.completed_s or math.inf for one in run.causes[cause].operations), default=math.inf)
             alone[0][0] = cause, replace(case, alone=True, shown_s=shown_s)
@@ -166,6 +168,8 @@ class RequestPlan:
             self._state.omissions.give_up(reason)
             return
         self.works = True
+        # Their wait is the longest, so it has to overlap with those of the traces and the required node faults.
+        self._add_all(late_cases.cases(subject), Value.URGENT)
         listed = [*standard_cases.cases(subject), *named_cases.cases(subject)]
         traces = [self.jobs[name].case for name in self._situations]
         self._add_all([*listed, *server_cases.cases(subject), *node_cases.moved(subject, [*traces, *listed])])
@@ -256,7 +260,7 @@ class RequestPlan:
                 protocol = {one: traced_cases.marked(one, self._state.log.protocol) for one in group}
                 self._add_all(combined_cases.cases(self._subject, protocol))
 
-    def _add_all(self, cases: Iterable[Case]) -> None:
+    def _add_all(self, cases: Iterable[Case], value: Value = Value.USUAL) -> None:
         spec = self._subject.spec
         for case in cases:
             names = {one.name for one in (case, *case.then)} - spec.done
@@ -265,7 +269,7 @@ class RequestPlan:
             ):
                 continue
             inherited = (*self._symptoms.get(case.situation, ()), *self._symptoms[ACQUIRE.name])
-            self._add(replace(case, inherited=inherited))
+            self._add(replace(case, inherited=inherited), value)
 
     def _add_generated(self, case: Case, value: Value) -> None:
         # A sequence has the calls of every trace, so it repeats whatever they were late in or refused.

@@ -139,6 +139,15 @@ def _followed(run, *name):
     return [call for call in _named(run, *name) if _is_between_grants(run, call)]
 
 
+def _succeeded_late(run, client, noun, late):
+    def is_late(call):
+        leased = (one for one in run.made("acquire", client) + run.made("renew", client) if one < call)
+        last = max(filter(run.is_ok, leased))
+        return lasts(late, run.start_s(call) - run.end_s(last) - run.lease_s(last))
+
+    return any(run.is_ok(call) and is_late(call) for call in run.made(noun, client))
+
+
 def _raced(run, client, other):
     pairs = ((one, two) for one in run.grants(client, run.cited) for two in run.grants(other, run.cited) if one != two)
     return any(max(map(run.start_s, pair)) <= min(map(run.end_s, pair)) for pair in pairs)
@@ -254,6 +263,7 @@ CLAUSES = {
         run, client, "release"
     ),
     r"(?:the second grant followed )?{client}'s (exit|release in a forked child)(?: \((.+)\))?": _of_process,
+    "earlier, {client}'s {call} had succeeded {time} after its lease ended": _succeeded_late,
     "after which another client got the lock": that(_is_between_grants),
     "a waiter was overtaken by one that asked {time} later": _overtaken,
     # Outages

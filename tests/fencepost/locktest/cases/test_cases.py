@@ -6,7 +6,14 @@ from itertools import product
 import pytest
 
 from fencepost.libraries import starter_files
-from fencepost.locktest.cases import baseline_cases, combined_cases, server_cases, standard_cases, traced_cases
+from fencepost.locktest.cases import (
+    baseline_cases,
+    combined_cases,
+    late_cases,
+    server_cases,
+    standard_cases,
+    traced_cases,
+)
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.clusters.cases import cluster_of
 from fencepost.locktest.judging import result_aggregation
@@ -35,6 +42,7 @@ OTHER_KINDS = (
 def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     subject = subject_of(for_test(library, LockTestSpec(thorough=True)))
     cases = [*standard_cases.cases(subject), *named_cases.cases(subject), *server_cases.cases(subject)]
+    cases += late_cases.cases(subject)
     traces = {one: [Request("SET", 2, True, can_fail=True)] for one in baseline_cases.situations_of(subject)}
     traces[baseline_cases.WAIT] += [Request("SET", 1, True, woken=True), Request("BLPOP", 1, True, answered_late=True)]
     cases += [later for case in cases for later in case.then]

@@ -48,6 +48,7 @@ CORRECT = {
     "Flock": "-KEY.",
     "Lease": "-KEY",
     "Atomic": "er-lease",
+    "lock-delay": "at-expiry",
     "round2-lock02": "reacquires",
     "round2-lock13-subsecond": "subsecond-lease",
 }
@@ -116,6 +117,23 @@ def test_a_race_is_named_with_its_request_and_line(name, claim, request_, functi
     (one,) = (one for one in result_of(name).failures if one.request)
     found = one.claim, one.request, one.source.frames[0].function, one.mistake and one.mistake.name
     assert found == (claim, request_, function, mistake)
+
+
+@pytest.mark.parametrize(
+    ("name", "case", "call"),
+    first_quick(
+        [
+            ("FreesNextHolder", "release", "release"),
+            ("RenewalKeepsDelay", "renew", "renew"),
+            ("ComparesClients", "reacquire", "release"),
+        ],
+        1,
+    ),
+)
+def test_a_stale_expiry_is_found_and_no_call_on_another_lock_is_blamed(name, case, call, result_of):
+    (failure,) = result_of(name).failures
+    assert (failure.claim, failure.cases, failure.request) == (EXCLUSION, (f"at-expiry.{case}",), None)
+    assert f"client 0's {call} had succeeded" in failure.seen
 
 
 def test_a_late_renewal_is_seen_to_cut_and_to_stretch_a_lease(result_of):
