@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import math
+import time
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -12,13 +14,17 @@ from rich.console import Console
 
 from fencepost import changed_calls, replays
 from fencepost.evidence import Evidence, Risk
+from fencepost.exits import Exit
 from fencepost.locktest import runner as locktest
 from fencepost.locktest.checkpoints import FileBugs
+from fencepost.replays.decision import TIME_UP
 from fencepost.replays.terminal import Display
+from fencepost.replays.workers import Workers
 from fencepost.report.bug_entry import BugEntry
 from fencepost.runs import runner
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
+from fencepost.scenario.lock_test import BUDGET_NS_MIN
 from fencepost.scenario.reproduces import Reproduces
 
 
@@ -56,6 +62,8 @@ def replay(
     once: bool = False,
     evidence: Evidence | None = None,
     risk: Risk = Risk.ONCE,
+    workers: Workers | None = None,
+    deadline: float = math.inf,
 ) -> replays.Replay:
     """Replay the file of a run, case, test or search, as `replays.replay` does. Raises UserError.
 
@@ -74,12 +82,26 @@ def replay(
         once=once,
         evidence=evidence,
         risk=risk,
+        workers=workers,
+        deadline=deadline,
     )
     is_aimless = not (done.stopped or done.withdrawn) and changed_calls.request_is_gone(done.outcomes)
     if is_aimless and (call := changed_calls.call_of(scenario)):
-        display.say(call.announcement())
-        test, outcome = locktest.run(call.test(), store, display.console)
-        trial = replays.judge(outcome, Reproduces())
-        done = replays.Replay(None, trials=(trial,), conclusion=call.conclusion(test))
+        cases = _within(call.test(), deadline - time.monotonic())
+        if cases is None:
+            done = replace(done, stopped=(Exit.COVERAGE, TIME_UP))
+        else:
+            display.say(call.announcement())
+            test, outcome = (workers or Workers()).call(locktest.run, cases, store, display.console)
+            trial = replays.judge(outcome, Reproduces())
+            done = replays.Replay(None, trials=(trial,), conclusion=call.conclusion(test))
     display.end(done)
     return done
+
+
+def _within(scenario: Scenario, left_s: float) -> Scenario | None:
+    """Return a test that ends in time; None if the time is too short for any."""
+    if scenario.test is None or math.isinf(left_s):
+        return scenario
+    budget_ns = int(left_s) * 10**9
+    return None if budget_ns < BUDGET_NS_MIN else replace(scenario, test=replace(scenario.test, budget_ns=budget_ns))

@@ -14,7 +14,7 @@ from fencepost.atomic_files import document
 from fencepost.audit.earlier_bugs import EarlierBug
 from fencepost.audit.fault_table import FaultTable
 from fencepost.exits import UserError
-from fencepost.findings import storage
+from fencepost.findings import damage, storage
 from fencepost.locktest.results import result as lock_test
 from fencepost.replays import edits, promise_changes
 from fencepost.report import bug_entry
@@ -77,6 +77,7 @@ class Baseline:
 
     def _findings(self) -> list[Report]:
         reports = []
+        damage.expect_readable(self._path / "findings")
         for finding in storage.load(self._path / "findings"):
             example = RunFolder(self._path / "findings" / finding.id)
             kind = vocabulary.capitalized(vocabulary.bug(finding.signature.claim))

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
-from fencepost.findings import storage
+from fencepost.findings import damage, storage
 from fencepost.locktest.results import bug_entries, result
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
@@ -40,6 +40,7 @@ def find(bug_id: str, store: Path) -> Found:
         if bug_id in (finding.id, *(signature.id for signature in finding.signatures)):
             return Found(finding.shown, store / "findings" / finding.id)
     if in_test is None:
+        damage.expect_readable(store / "findings")
         raise UserError(
             f"{bug_id}: no test or suite in {store} found this bug; use --store to name the directory of runs"
         )

@@ -33,8 +33,10 @@ from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.commands.simulation_options import EngineOption, engine_named
 from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted as accepted_file
+from fencepost.findings import damage
+from fencepost.store import layout
 from fencepost.suites import entry_runner as suites
-from fencepost.suites import findings_update, latest_releases, local_workers, page, runner, tables
+from fencepost.suites import findings_update, latest_releases, local_workers, page, runner, tables, unfinished_runs
 from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.finding_replays import FindingReplays
@@ -135,6 +137,9 @@ def suite(
     name = suites.title(scenarios)
     decided = {} if accepted is None else accepted_file.load(accepted)
     where = findings or folder / "findings"
+    damage.expect_readable(where)
+    expect_outside_audits(folder, where)
+    unfinished = list(unfinished_runs.recover(folder, where))
     interrupted = Journal.resume(folder, name) if resume else None
     drawn = _seed(seed, interrupted)
     planned = suites.collect(scenarios, drawn, network=network, hosts=hosts)
@@ -142,7 +147,6 @@ def suite(
         planned = latest_releases.with_newest(
             planned, lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)
         )
-    expect_outside_audits(folder, where)
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
     width = jobs or local_workers.default_width(planned)
     budget_s = journal.budget_s if budget is None else _seconds(budget)
@@ -158,10 +162,9 @@ def suite(
     )
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     reports.withdraw(create=True)
-    replays = FindingReplays(where, folder, progress, only_safety=SAFETY in conditions)
+    replays = FindingReplays(where, folder, progress, SAFETY in conditions, width, layout.folder_name(name))
     filing = EarlyFiling(where, journal.name, replays.by_finding)
-    for _ in replays.run(planned, _shard(shard), None if budget_s is None else budget_s - journal.spent_s()):
-        filing.file(replays.entries)
+    replays.run(planned, _shard(shard), None if budget_s is None else budget_s - journal.spent_s(), filing.file)
     journal.interrupted = replays.interrupted
     plan.kept_s = sum(replays.unfinished_s.values())
     try:
@@ -182,7 +185,9 @@ def suite(
         only_safety=SAFETY in conditions,
         interrupted=journal.interrupted,
         replays=replays.by_finding,
+        foreign=replays.foreign,
     )
+    found = replace(found, unfinished=[killed for killed in unfinished if killed.name != journal.name])
     result = replace(result, shortage=journal.shortage)
     if not journal.interrupted:
         found = replace(found, notes=(*found.notes, *plan.notes()))

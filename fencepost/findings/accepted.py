@@ -39,6 +39,11 @@ class Accepted:
     reason: str
     until: str | None = None
 
+    def is_overdue(self, today: date) -> bool:
+        """Return whether `until` is a date that has passed."""
+        day = _date(self.until or "")
+        return day is not None and day < today
+
     def holds(self, today: date, version: str, server: str = "") -> bool:
         """Return whether the acceptance has not expired.
 
@@ -84,7 +89,8 @@ def in_force(findings: Sequence[Finding], accepted: Mapping[str, Accepted], toda
     entries = matched(findings, accepted)
     valid = set()
     for finding in findings:
-        if not (last := finding.nights[-1]).seen:
+        # What was accepted has been fixed, so its return is a regression.
+        if not (last := finding.nights[-1]).seen or finding.has_returned:
             continue
         listed = entries.keys() & {finding.id, *(other.signature.id for other in finding.further)}
         own = {name for name in listed if entries[name].holds(today, last.version, last.server)}

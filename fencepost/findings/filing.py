@@ -109,6 +109,7 @@ class Filing:
     def _candidates(self, sighting: Sighting, violation: Violation) -> Iterator[Finding]:
         known = [finding for finding in self.known.values() if finding.id not in self._fixed]
         yield from (finding for finding in known if finding.id_of(violation.signature))
+        yield from (finding for finding in known if _has_expectation(finding, violation))
         yield from (finding for finding in known if _spans(finding, violation) and _fits(finding, sighting, violation))
         if violation.repeat or violation.signature.claim == asserted.CLAIM:
             return
@@ -155,7 +156,7 @@ class Filing:
         news = self._contradicts(finding, sighting, violation)
         if not (finding.id_of(signature) or finding.signature.broad or violation.repeat):
             # A finding takes over the ID that a later release, or a longer test, gives to the same failure.
-            inherited = [finding.id] if _spans(finding, violation) else []
+            inherited = [finding.id] if _spans(finding, violation) or _has_expectation(finding, violation) else []
             further = FurtherId(signature, tuple(dict.fromkeys([*inherited, *violation.former_ids])))
             finding = replace(finding, further=(*finding.further, further))
             if (stored := self._stored.get(finding.id)) is not None:
@@ -190,11 +191,15 @@ def _fits(finding: Finding, sighting: Sighting, violation: Violation) -> bool:
     if asserted.CLAIM not in (finding.signature.claim, violation.signature.claim):
         return True
     if finding.expectation:
-        return violation.signature.situation in (
-            expectations.situation(finding.expectation, name) for name in finding.scenarios
-        )
+        return _has_expectation(finding, violation)
     step = (violation.evidence.get("data") or {}).get("step")
     return sighting.entry.name in finding.scenarios and finding.own_step == step
+
+
+def _has_expectation(finding: Finding, violation: Violation) -> bool:
+    """Return whether a violation is the finding's failed `expect`, under any name that its story has had."""
+    situations = (expectations.situation(finding.expectation, name) for name in finding.scenarios)
+    return _lock(finding.signature) == _lock(violation.signature) and violation.signature.situation in situations
 
 
 def _lock(signature: Signature) -> tuple[str, str]:

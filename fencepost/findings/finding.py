@@ -252,6 +252,11 @@ class Finding:
         earlier = self.nights[:-1]
         return not any(night.seen for night in earlier) or replace(self, nights=earlier).is_closed
 
+    @property
+    def has_returned(self) -> bool:
+        """Whether the last suite run showed it although it had been fixed."""
+        return self.nights[-1].seen > 0 and replace(self, nights=self.nights[:-1]).gone
+
     def to_dict(self) -> dict[str, Any]:
         return {"id": self.id, "state": str(self.state), **asdict(self)}
 

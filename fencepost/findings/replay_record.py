@@ -30,6 +30,8 @@ class Tally:
     chances: int = 0
     #: Whether these runs completed the proof of a fix.
     fixed: bool = False
+    #: How long one of them took, in seconds.
+    run_s: float = 0.0
 
     @property
     def code(self) -> tuple[str, str]:

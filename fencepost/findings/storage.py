@@ -16,10 +16,12 @@ the final filing does not replace come from a run that was killed or met a full 
 from __future__ import annotations
 
 import contextlib
+import json
 import os
+import re
 import shutil
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
@@ -28,7 +30,7 @@ from typing import NamedTuple
 from checker.claims import asserted
 from checker.history import Event
 from fencepost import scenario as scenarios
-from fencepost.atomic_files import document, write_json, write_text
+from fencepost.atomic_files import write_json, write_text
 from fencepost.findings import accepted, expectations, own_steps, replay_record
 from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
@@ -44,6 +46,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.result_entry import Entry
 
+FILE = "finding.json"
 TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
 
 
@@ -81,26 +84,55 @@ class Update:
             self.problem = f"findings cannot be saved in {folder}: {problem.strerror or problem}"
 
 
+class DamagedError(Exception):
+    """A finding's file cannot be read; the message says why."""
+
+
+def read(file: Path) -> Finding:
+    """Return the finding in a `finding.json`. Raises DamagedError."""
+    try:
+        content = file.read_bytes()
+        if re.search(rb"^<{7} ", content, re.MULTILINE):
+            raise DamagedError("it has a merge conflict")
+        finding = Finding.parse(json.loads(content))
+    except OSError as problem:
+        raise DamagedError(problem.strerror or str(problem)) from problem
+    except (KeyError, TypeError, ValueError, RecursionError) as problem:
+        raise DamagedError(str(problem)) from problem
+    if not any(night.seen for night in finding.nights):
+        raise DamagedError("it lists no suite run that showed the bug")
+    return finding
+
+
 def load(folder: Path) -> list[Finding]:
-    """Return the stored findings, sorted by ID."""
+    """Return the readable findings, sorted by ID. `damage` reports the others."""
     found = []
-    for path in sorted(folder.glob("*/finding.json")):
-        with contextlib.suppress(KeyError, TypeError, ValueError):  # an unrelated file with that name
-            found.append(Finding.parse(document(path)))
+    for path in sorted(folder.glob(f"*/{FILE}")):
+        with contextlib.suppress(DamagedError):
+            found.append(read(path))
     return found
 
 
 def save(folder: Path, finding: Finding) -> None:
     """Write a finding's finding.json and finding.md. Raises OSError."""
-    write_json(folder / finding.id / "finding.json", finding.to_dict())
+    write_json(folder / finding.id / FILE, finding.to_dict())
     write_text(folder / finding.id / "finding.md", page(finding))
 
 
 def add_tally(folder: Path, name: str, tally: Tally) -> None:
-    """Add the runs of a replay to a stored finding's record. Raises OSError."""
-    with _locked(folder, create=False):
-        finding = Finding.parse(document(folder / name / "finding.json"))
-        save(folder, replace(finding, record=replay_record.added(finding.record, tally)))
+    """Add the runs of a replay to a stored finding's record."""
+    _change(folder, name, lambda finding: replace(finding, record=replay_record.added(finding.record, tally)))
+
+
+def add_scenario(folder: Path, name: str, scenario: str) -> None:
+    """Record the new name of a scenario that has shown a stored finding."""
+    _change(folder, name, lambda finding: replace(finding, scenarios=tuple(sorted({*finding.scenarios, scenario}))))
+
+
+def _change(folder: Path, name: str, change: Callable[[Finding], Finding]) -> None:
+    # The filing reports a directory that cannot be written.
+    with _locked(folder, create=False), contextlib.suppress(OSError, DamagedError):
+        save(folder, change(read(folder / name / FILE)))
 
 
 def update(

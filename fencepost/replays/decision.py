@@ -29,6 +29,7 @@ from fencepost.scenario.reproduces import Reproduces
 #: The most clean runs of one replay. A rarer bug needs a better scenario, or several suite runs.
 RUNS_MAX = 100
 NEVER_FAILED = "this replay has never shown the bug"
+TIME_UP = "it would not have ended in time"
 SAME_CODE = "this code has shown the bug"
 
 
@@ -77,6 +78,8 @@ class Replay:
     doubt: str = ""
     #: What has changed, so that these runs are not the test that failed.
     withdrawn: str = ""
+    #: How long the latest run took, in seconds.
+    run_s: float = 0.0
 
     @property
     def outcomes(self) -> tuple[Outcome, ...]:
@@ -129,6 +132,13 @@ class Replay:
         if any(outcome.failure for outcome in self.outcomes):
             return True
         return len(self.trials) >= self.tries * min(self.clean + 1, self.needed) + self.situations - 1
+
+    @property
+    def runs_wanted(self) -> int:
+        """How many further runs take place unless one shows the bug."""
+        if self.times is not None:
+            return self.times - len(self.trials)
+        return max(1, min(self.needed, SAMPLE if self.withdrawn else RUNS_MAX) - self.clean)
 
     @property
     def result(self) -> Result:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from rich.console import Console
@@ -14,9 +16,10 @@ from checker.history import Event
 from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
 from fencepost.replays import assignments, promise_changes, reports
-from fencepost.replays.decision import NEVER_FAILED, SAME_CODE, Replay, is_search, varies, varies_by_seed
+from fencepost.replays.decision import NEVER_FAILED, SAME_CODE, TIME_UP, Replay, is_search, varies, varies_by_seed
 from fencepost.replays.terminal import Display
 from fencepost.replays.trial import Shown, Trial, judge
+from fencepost.replays.workers import Workers
 from fencepost.runs import runner
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
@@ -51,10 +54,13 @@ def replay(
     once: bool = False,
     evidence: Evidence | None = None,
     risk: Risk = Risk.ONCE,
+    workers: Workers | None = None,
+    deadline: float = math.inf,
 ) -> Replay:
     """Run the scenario until there is a result, or else `times` times. Raises UserError if no run can start.
 
-    No run but the first starts after `until`, on the clock `time.monotonic`. `run` is called as `runner.run` is.
+    No run but the first starts if it would end after `until`, and a run is stopped at the `deadline`. Both are on the
+    clock `time.monotonic`. `run` is called as `runner.run` is.
     With `once`, one clean run of each assignment is enough. `evidence` replaces what the report says about its rate.
     """
     display = display or Display(Console(quiet=True))
@@ -65,32 +71,58 @@ def replay(
         state = _planned(state, scenario, known, risk)
     if once:
         state = replace(state, needed=min(state.needed, len(choices.scenarios)))
+    workers = workers or Workers()
+    limit = {} if math.isinf(deadline) else {"until": deadline}
     turn = 0
     display.begin(scenario, state)
     while not state.is_over:
-        if state.trials and time.monotonic() >= until:
-            return replace(state, stopped=(Exit.COVERAGE, "the time was up"))
+        began_s = time.monotonic()
+        if state.trials and began_s + state.run_s >= until:
+            return replace(state, stopped=(Exit.COVERAGE, TIME_UP))
         # The search for a source line takes another run, and one line is enough.
         find_line = display.wants_line and state.exit is not Exit.VIOLATED
         console = display.next_run(scenario, state)
-        stop_at = _stop_at(scenario, state)
-        chosen = _seeded(choices.scenarios[turn], state)
-        try:
-            outcome = run(chosen, store, console, summary=False, find_line=find_line, stop_at=stop_at)
-        except (UserError, KeyboardInterrupt) as problem:  # a full store, or Ctrl-C between two runs
+        options = {"summary": False, "find_line": find_line, "stop_at": _stop_at(scenario, state), **limit}
+        ahead = range(min(workers.share(), state.runs_wanted))
+        turns = [(turn + (0 if state.seen else later)) % len(choices.scenarios) for later in ahead]
+        chosen = [_seeded(choices.scenarios[turns[later]], state, later) for later in ahead]
+        runs = [partial(workers.call, run, story, store, console, **options) for story in chosen]
+        problem: BaseException | None = None
+        for own_turn, result in zip(turns, _started(runs), strict=True):
+            try:
+                outcome = result()
+            except (UserError, KeyboardInterrupt) as raised:  # a full store, or Ctrl-C between two runs
+                problem = raised
+                continue
+            situation = choices.situation(own_turn, outcome.folder)
+            state = _with_run(replace(state, run_s=time.monotonic() - began_s), scenario, outcome, situation)
+            if state.trials[-1].shown is Shown.SAME_BUG:
+                turn = own_turn
+            elif not state.seen:
+                turn = (own_turn + 1) % len(choices.scenarios)
+            display.ran(state)
+        if problem is not None:
             if not state.trials:
-                raise
+                raise problem
             is_error = isinstance(problem, UserError)
             return replace(state, stopped=(Exit.HARNESS, str(problem)) if is_error else (Exit.UNKNOWN, "interrupted"))
-        trial = replace(judge(outcome, bug or Reproduces()), situation=choices.situation(turn, outcome.folder))
-        state = replace(state, trials=(*state.trials, trial))
-        if trial.is_clean and state.clean == 1 and reports.showed_on_code_of(scenario, outcome.folder):
-            state = replace(state, doubt=state.doubt or SAME_CODE)
-        if not state.seen:
-            state = replace(state, withdrawn=state.withdrawn or _given_up(bug, outcome))
-            turn = (turn + 1) % len(choices.scenarios)
-        display.ran(state)
     return state
+
+
+def _started(runs: Sequence[Callable[[], Outcome]]) -> Sequence[Callable[[], Outcome]]:
+    """Return the way to get each run's outcome. Several runs take place at once, and a single one in this thread."""
+    if len(runs) == 1:
+        return runs
+    with ThreadPoolExecutor(len(runs)) as threads:
+        return [threads.submit(run).result for run in runs]
+
+
+def _with_run(state: Replay, scenario: Scenario, outcome: Outcome, situation: int | None) -> Replay:
+    trial = replace(judge(outcome, state.bug or Reproduces()), situation=situation)
+    state = replace(state, trials=(*state.trials, trial))
+    if trial.is_clean and state.clean == 1 and reports.showed_on_code_of(scenario, outcome.folder):
+        state = replace(state, doubt=state.doubt or SAME_CODE)
+    return replace(state, withdrawn="" if state.seen else state.withdrawn or _given_up(state.bug, outcome))
 
 
 def _given_up(bug: Reproduces | None, outcome: Outcome) -> str:
@@ -113,11 +145,11 @@ def _planned(exact: Replay, scenario: Scenario, evidence: Evidence, risk: Risk) 
     return replace(state, needed=min(needed, exact.times or needed), tries=tries, evidence=evidence)
 
 
-def _seeded(scenario: Scenario, state: Replay) -> Scenario:
-    """Return the scenario for the next run. A simulation needs a seed that no clean run has had."""
+def _seeded(scenario: Scenario, state: Replay, later: int) -> Scenario:
+    """Return the scenario for the next run, or a `later` one. A simulation needs a seed that no clean run has had."""
     if state.evidence is None or not varies_by_seed(scenario):
         return scenario
-    return replace(scenario, seed=scenario.seed + state.evidence.clean + len(state.trials))
+    return replace(scenario, seed=scenario.seed + state.evidence.clean + len(state.trials) + later)
 
 
 def _stop_at(scenario: Scenario, state: Replay) -> tuple[str, ...]:

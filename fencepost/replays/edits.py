@@ -74,7 +74,7 @@ def follow(story: Scenario, origin: Scenario | None, current: Scenario) -> Follo
     rules = {name: getattr(current, name) for name in (*_ASSUMPTIONS, *_BOUNDS, "checks", "fail_on_log")}
     today = replace(on_code_of(story, current), **rules)
     relaxed = next(_relaxed(story, today, bug), "")
-    if _plot(story) == _plot(current):
+    if plot(story) == plot(current):
         return Followed(today, relaxed)
     if current.workload.steps and (origin or story).workload.steps:
         edit = _edit_of_story(story, origin, current, bug)
@@ -103,7 +103,7 @@ def _todays_story(story: Scenario, current: Scenario, bug: Reproduces, edit: str
     return Followed(replace(current, seed=story.seed, reproduces=replace(bug.with_rate(0, 0), step=step)), edit)
 
 
-def _plot(scenario: Scenario) -> tuple[object, ...]:
+def plot(scenario: Scenario) -> tuple[object, ...]:
     return scenario.nodes, scenario.roles, scenario.workload, scenario.nemesis
 
 

@@ -73,6 +73,31 @@ class Display:
         return replay.bug is not None and not self.verbose and scenario.test is None
 
 
+@dataclass(frozen=True, slots=True)
+class Count(Display):
+    """Shows only the progress of a replay that a suite makes beside others. `name` is its finding's ID."""
+
+    name: str = ""
+
+    def begin(self, scenario: Scenario, replay: Replay) -> None:
+        goal = f"until it shows, or for {counted(min(replay.needed, RUNS_MAX), 'clean run')}"
+        self.say(goal if replay.times is None else f"for {counted(replay.times, 'run')}, to see how often it shows")
+
+    def next_run(self, scenario: Scenario, replay: Replay) -> Console:
+        return Console(quiet=True)
+
+    def ran(self, replay: Replay) -> None:
+        if not replay.is_over:  # the suite prints the result
+            total = len(replay.trials) + replay.runs_wanted
+            self.say(f"run {len(replay.trials)} of {total}: {_what_showed(replay.trials[-1])}")
+
+    def end(self, replay: Replay) -> None:
+        pass
+
+    def say(self, line: str) -> None:
+        self.console.print(tables.row("replaying", f"{self.name}  {line}"), soft_wrap=True)
+
+
 def caveats(replay: Replay) -> Iterator[str]:
     """Yield what weakens the result "not reproduced"."""
     if replay.bug is None or replay.result is not Result.NOT_REPRODUCED:

@@ -14,6 +14,7 @@ from fencepost.exits import Exit
 from fencepost.findings import own_steps, same_bug
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
+from fencepost.runs.interrupts import TIME_WAS_UP
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.reproduces import Reproduces
@@ -60,6 +61,8 @@ def judge(outcome: Outcome, bug: Reproduces) -> Trial:
         return Trial(outcome, Shown.NO_VERDICT, reason=f"Fencepost failed: {outcome.failure}")
     if results is None or outcome.interrupted is not None:
         return Trial(outcome, Shown.NO_VERDICT, reason="the run was interrupted")
+    if outcome.enough == TIME_WAS_UP:
+        return Trial(outcome, Shown.NO_VERDICT, reason="the time was up during the run")
     if outcome.enough is not None:
         return Trial(outcome, Shown.NO_VERDICT, reason="the run stopped at a violation that later events exempted")
     if outcome.exit is Exit.UNKNOWN:

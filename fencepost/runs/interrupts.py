@@ -25,6 +25,8 @@ from fencepost.command_hints import CALLED
 from fencepost.exits import Exit
 
 SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
+#: Why a run stopped itself at the time that its caller gave.
+TIME_WAS_UP = "the time was up"
 
 logger = logging.getLogger(__name__)
 
@@ -52,7 +54,7 @@ class Interrupts:
         """
         loop = asyncio.get_running_loop()
         if math.isfinite(until):
-            loop.call_later(until - time.monotonic(), self.stop_early, "the time was up")
+            loop.call_later(until - time.monotonic(), self.stop_early, TIME_WAS_UP)
         before = {number: signal.getsignal(number) for number in SIGNALS}
         self._body = asyncio.create_task(body)
         for number in SIGNALS:

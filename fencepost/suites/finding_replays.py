@@ -16,7 +16,9 @@ import math
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
+from typing import Any, NamedTuple
 
 from rich.console import Console
 
@@ -25,12 +27,15 @@ from fencepost import replays, run_or_test
 from fencepost import scenario as scenarios
 from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
-from fencepost.findings import replay_record, storage
+from fencepost.findings import damage, replay_record, storage
 from fencepost.findings.finding import Finding
+from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.replay_record import Tally
 from fencepost.findings.replayed import Replayed
 from fencepost.findings.sightings import CONFIRMED, REPLAY, Sighting
 from fencepost.replays import decision, edits, reports
+from fencepost.replays.terminal import Count
+from fencepost.replays.workers import Workers
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
@@ -41,6 +46,8 @@ from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import layout
 from fencepost.suites import lock_test_failures, other_symptoms
 from fencepost.suites.entry_runner import entry_of
+from fencepost.suites.renamed_scenarios import is_successor
+from fencepost.suites.replay_workers import ProcessWorkers, can_overlap
 
 logger = logging.getLogger(__name__)
 
@@ -51,7 +58,7 @@ UNBUDGETED_S = 600
 _NO_TIME = "its replay needs a longer --for"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False)
 class _Job:
     """A finding's stored `story`, and what is `followed` of it in the suite's scenario `name`."""
 
@@ -65,29 +72,62 @@ class _Job:
     is_foreign: bool
 
 
+class _Ran(NamedTuple):
+    """The runs of a replay, and the seconds that they took."""
+
+    replay: replays.Replay
+    seconds: float
+
+
 @dataclass
 class FindingReplays:
-    """The replays of one suite run. `entries` are their runs that may show another bug."""
+    """The replays of one suite run, `width` runs at a time. `entries` are their runs that may show another bug."""
 
     findings: Path
     store: Path
     console: Console
     only_safety: bool = False
+    width: int = 1
+    #: The suite's name, as its journals have it.
+    suite: str = ""
     by_finding: dict[str, Replayed] = field(default_factory=dict)
     entries: list[Entry] = field(default_factory=list)
     interrupted: bool = False
     #: The findings whose replays ran out of time, with the seconds to keep for them at the end of the suite run.
     unfinished_s: dict[str, float] = field(default_factory=dict)
+    #: Why each of these findings is not this suite run's to replay.
+    foreign: dict[str, str] = field(default_factory=dict)
+    #: When the suite's time ends, on `time.monotonic`.
+    _deadline: float = math.inf
+    #: By finding: the seconds of its replay's latest run, or else of the run that found it.
+    _run_s: dict[str, float] = field(default_factory=dict)
 
-    def run(self, planned: Sequence[SuiteEntry], shard: tuple[int, int], left_s: float | None) -> Iterator[Finding]:
-        """Replay the findings of the shard's entries, yielding each in turn. The suite has `left_s` seconds."""
-        until = time.monotonic() + (UNBUDGETED_S if left_s is None else TIME_SHARE * left_s)
+    def run(
+        self,
+        planned: Sequence[SuiteEntry],
+        shard: tuple[int, int],
+        left_s: float | None,
+        file: Callable[[Sequence[Entry]], object] = lambda _: None,
+    ) -> list[Finding]:
+        """Replay the findings of the shard's entries, and return them. The suite has `left_s` seconds.
 
-        def replay(job: _Job) -> None:
+        `file` gets the `entries` after each replay.
+        """
+        began_s = time.monotonic()
+        until = began_s + (UNBUDGETED_S if left_s is None else TIME_SHARE * left_s)
+        self._deadline = math.inf if left_s is None else began_s + left_s
+        jobs = self._jobs(sorted(storage.load(self.findings), key=_turn), planned, shard)
+
+        def replay(job: _Job, workers: Workers) -> _Ran | Replayed:
             is_short = left_s is None and job.evidence.is_deterministic and job.story.test is None
-            self.by_finding[job.finding.id] = self._replay(job, math.inf if is_short else until)
+            return self._replay(job, math.inf if is_short else until, workers)
 
-        yield from self._each(sorted(storage.load(self.findings), key=_turn), planned, shard, replay)
+        def note(job: _Job, replayed: Replayed) -> None:
+            self.by_finding[job.finding.id] = replayed
+            file(self.entries)
+
+        self._each(jobs, replay, note)
+        return [job.finding for job in jobs if job.finding.id in self.by_finding]
 
     def finish(self, planned: Sequence[SuiteEntry], entries: Sequence[Entry], suite: str, left_s: float) -> None:
         """Spend the rest of the time: give each new replay `SAMPLE` chances, and continue the unfinished ones."""
@@ -102,47 +142,102 @@ class FindingReplays:
         until = time.monotonic() + (UNBUDGETED_S if math.isinf(left_s) else left_s)
         now = time.strftime(storage.TIME_FORMAT, time.gmtime())
         filed = storage.update(self.findings, shown, now, suite, provisional=True, whole=True, replays=self.by_finding)
+        if filed.problem is not None:
+            return
+        for place, violations in filed.shown.items():
+            if place < len(entries) and FailureRecord.of(entries[place]) is None:
+                self._run_s = {violation.finding: entries[place].seconds for violation in violations} | self._run_s
 
-        def finish(job: _Job) -> None:
-            if job.finding.id in filed.counted:
-                self._measure(job, until)
-            elif (replayed := self._replay(job, until)).run is not None:
-                self.by_finding[job.finding.id] = replayed
+        def replay(job: _Job, workers: Workers) -> _Ran | Replayed:
+            return (self._measure if job.finding.id in filed.counted else self._replay)(job, until, workers)
 
-        if filed.problem is None:
-            names = dict.fromkeys([*filed.counted, *self.unfinished_s])
-            list(self._each([filed.known[name] for name in names if name in filed.known], planned, (1, 1), finish))
+        def note(job: _Job, replayed: Replayed) -> None:
+            name = job.finding.id
+            # The suite may have had a milder symptom than the replay.
+            if (replayed.reproduced and name in self.by_finding) if name in filed.counted else replayed.run:
+                self.by_finding[name] = replayed
+
+        names = dict.fromkeys([*filed.counted, *self.unfinished_s])
+        due = [filed.known[name] for name in names if name in filed.known]
+        self._each(self._jobs(due, planned, (1, 1)), replay, note)
 
     def _each(
         self,
-        findings: Sequence[Finding],
-        planned: Sequence[SuiteEntry],
-        shard: tuple[int, int],
-        do: Callable[[_Job], None],
-    ) -> Iterator[Finding]:
-        loaded = _loaded(planned) if findings else {}
-        for finding in findings:
-            own = {place: scenario for place, scenario in loaded.items() if scenario.name in finding.scenarios}
-            try:
-                if own and (job := self._job(finding, own, shard)) is not None:
-                    with layout.keeping_latest():
-                        do(job)
-                    yield finding
-            except KeyboardInterrupt:
-                self.interrupted = True
-            except Exception as problem:  # a damaged finding must not cost the suite its other runs
-                if not isinstance(problem, ScenarioError | UserError):
-                    logger.exception("the replay of %s failed", finding.id)
-                self.by_finding.setdefault(finding.id, Replayed(reason=f"its replay cannot run: {problem}"))
+        jobs: Sequence[_Job],
+        replay: Callable[[_Job, Workers], _Ran | Replayed],
+        note: Callable[[_Job, Replayed], None],
+    ) -> None:
+        """Make the runs of each job with `replay`, which may be called in a thread, and `note` its result."""
+
+        def ended(job: _Job, result: Callable[[], _Ran | Replayed]) -> None:
+            with self._guarded(job.finding):
+                ran = result()
+                note(job, self._filed(job, ran) if isinstance(ran, _Ran) else ran)
+
+        parallel = [job for job in jobs if self.width > 1 and can_overlap(job.followed.scenario or job.story)]
+        if parallel:
+            pool = ProcessWorkers(self.width)
+            pool.each(parallel, lambda job: replay(job, pool), ended)
+            self.interrupted |= pool.interrupted
+        for job in (job for job in jobs if job not in parallel):
             if self.interrupted:
                 return
+            try:
+                with layout.keeping_latest():
+                    ended(job, partial(replay, job, Workers()))
+            except KeyboardInterrupt:
+                self.interrupted = True
+
+    @contextlib.contextmanager
+    def _guarded(self, finding: Finding) -> Iterator[None]:
+        try:
+            yield
+        except Exception as problem:  # one finding must not cost the suite its other runs
+            if not isinstance(problem, ScenarioError | UserError):
+                logger.exception("the replay of %s failed", finding.id)
+            self.by_finding.setdefault(finding.id, Replayed(reason=f"its replay cannot run: {problem}"))
+
+    def _jobs(self, findings: Sequence[Finding], planned: Sequence[SuiteEntry], shard: tuple[int, int]) -> list[_Job]:
+        loaded = _loaded(planned) if findings else {}
+        jobs = []
+        for finding in findings:
+            own = {place: scenario for place, scenario in loaded.items() if scenario.name in finding.scenarios}
+            if problem := next(damage.of_example(RunFolder(self.findings / finding.id)), ""):
+                self._damaged(finding, problem, is_own=bool(own))
+                continue
+            with self._guarded(finding):
+                if not (own := own or self._renamed(finding, loaded)):
+                    self.foreign[finding.id] = f"this suite lacks its scenario {' and '.join(finding.scenarios)}"
+                elif (job := self._job(finding, own, shard)) is None:
+                    self.foreign[finding.id] = "another shard replays it"
+                else:
+                    jobs.append(job)
+        return jobs
+
+    def _damaged(self, finding: Finding, problem: str, *, is_own: bool) -> None:
+        """Report a file of a finding that cannot be read, once."""
+        if finding.id in (*self.by_finding, *self.foreign):
+            return
+        file = RunFolder(self.findings / finding.id).repro
+        self.entries.append(Entry(file, finding.id, Status.BAD_FILE, f"{problem}; {damage.REMEDY}", variant="finding"))
+        if is_own:
+            self.by_finding[finding.id] = Replayed(reason="a file of its replay cannot be read", is_unfit=True)
+        else:
+            self.foreign[finding.id] = "a file of its replay cannot be read"
+
+    def _renamed(self, finding: Finding, loaded: dict[int, Scenario]) -> dict[int, Scenario]:
+        """Return the entries of the scenario that the finding's own has been renamed to, and record that name."""
+        file = RunFolder(self.findings / finding.id).repro
+        story, origin = _story(file, finding), edits.origin_of(file)
+        names = (now.name for now in loaded.values() if is_successor(now, finding, story, origin, self.suite))
+        if (name := next(names, None)) is not None:
+            storage.add_scenario(self.findings, finding.id, name)
+        return {place: scenario for place, scenario in loaded.items() if scenario.name == name}
 
     def _job(self, finding: Finding, own: dict[int, Scenario], shard: tuple[int, int]) -> _Job | None:
         """Return the replay of a finding on one of its `own` scenarios; None if that is left to another shard."""
         file = RunFolder(self.findings / finding.id).repro
-        story = scenarios.read(file)
-        bug = replays.wanted(story, finding.entry) or Reproduces()
-        story = replace(story, reproduces=bug)
+        story = _story(file, finding)
         origin = edits.origin_of(file)
         name = (origin or story).name
         followed = {place: edits.follow(story, origin, scenario) for place, scenario in own.items()}
@@ -154,54 +249,70 @@ class FindingReplays:
         if place % shard[1] != shard[0] - 1:
             return None
         is_foreign = name != own[place].name and name in finding.scenarios
-        return _Job(finding, file, story, reports.evidence(story, bug), own[place].name, followed[place], is_foreign)
+        evidence = reports.evidence(story, story.reproduces or Reproduces())
+        return _Job(finding, file, story, evidence, own[place].name, followed[place], is_foreign)
 
-    def _replay(self, job: _Job, until: float) -> Replayed:
+    def _replay(self, job: _Job, until: float, workers: Workers) -> _Ran | Replayed:
         story, edit = job.followed.scenario, job.followed.edit
         if edit and job.is_foreign:
             return Replayed(reason="its replay is that of a scenario which this suite lacks", is_unfit=True)
         if story is None:
             return Replayed(reason=edit, withdrawn=True, is_unfit=True)
-        began_s = time.monotonic()
-        if began_s + _length_s(story) >= until:
+        if not self._fits(job, story, until):
             self.unfinished_s[job.finding.id] = 0
             return Replayed(reason=_NO_TIME)
         # A regression test has nothing to prove.
         once = job.finding.gone or (bool(edit) and job.finding.is_closed)
         evidence = Evidence() if edit else job.evidence
-        replay = run_or_test.replay(story, self.store, until=until, once=once, evidence=evidence, risk=Risk.NIGHTLY)
+        ran = self._ran(job, story, until, workers, once=once, evidence=evidence, risk=Risk.NIGHTLY)
+        replay = ran.replay
         if replay.stopped and replay.clean and not replay.doubt:
-            run_s = (time.monotonic() - began_s) / replay.clean
             # A race could take all the time that there is.
             runs = replay.needed - replay.clean + 1 if job.evidence.is_deterministic else 0
-            self.unfinished_s[job.finding.id] = runs * run_s
-        return self._filed(job, story, replay, began_s, until)
+            self.unfinished_s[job.finding.id] = runs * ran.seconds / replay.clean
+        return ran
 
-    def _measure(self, job: _Job, until: float) -> None:
-        story, began_s = job.followed.scenario, time.monotonic()
+    def _measure(self, job: _Job, until: float, workers: Workers) -> _Ran | Replayed:
+        story = job.followed.scenario
         if story is None or job.followed.edit or not (decision.varies(story) or decision.is_search(story)):
-            return
+            return Replayed()
         tried = replay_record.evidence(job.finding.record, replay_record.story_id(job.story), Evidence())
         # Before its first run, the chances of a replay are those of the scenario that found the bug.
         times = SAMPLE - (job.evidence.chances if tried.chances else job.evidence.failures)
-        if times > 0 and began_s + _length_s(story) < until:
-            replay = run_or_test.replay(story, self.store, times=times, until=until, evidence=job.evidence)
-            replayed = self._filed(job, story, replay, began_s, until)
-            if replayed.reproduced and job.finding.id in self.by_finding:  # the suite may have had a milder symptom
-                self.by_finding[job.finding.id] = replayed
+        if times <= 0 or not self._fits(job, story, until):
+            return Replayed()
+        return self._ran(job, story, until, workers, times=times, evidence=job.evidence)
 
-    def _filed(self, job: _Job, story: Scenario, replay: replays.Replay, began_s: float, until: float) -> Replayed:
-        """Return the result of a replay. Add its runs to the finding's record, and its other bugs to `entries`."""
-        finding = job.finding
+    def _fits(self, job: _Job, story: Scenario, until: float) -> bool:
+        """Return whether a run of the replay would end in time."""
+        recorded_s = next((tally.run_s for tally in reversed(job.finding.record) if tally.run_s), 0.0)
+        return time.monotonic() + max(_length_s(story), self._run_s.get(job.finding.id, recorded_s)) < until
+
+    def _ran(self, job: _Job, story: Scenario, until: float, workers: Workers, **options: Any) -> _Ran:
+        """Make the runs of a replay, and one more if they leave another symptom unconfirmed."""
+        began_s = time.monotonic()
+        run = partial(run_or_test.replay, story, self.store, until=until, deadline=self._deadline, workers=workers)
+        replay = run(display=Count(self.console, name=job.finding.id), **options)
+        self._run_s[job.finding.id] = replay.run_s
+        is_doubtful = other_symptoms.unconfirmed(replay, _claims(self._unfixed(job.finding))) and not replay.seen
+        if is_doubtful and not (replay.signal or replay.stopped) and self._fits(job, story, until):
+            replay = _repeated(replay, run)
+        return _Ran(replay, time.monotonic() - began_s)
+
+    def _unfixed(self, finding: Finding) -> list[Finding]:
+        """Return the open findings of a finding's lock."""
         unfixed = (known for known in storage.load(self.findings) if not known.is_closed)
-        of_lock = [known for known in unfixed if known.signature.library == finding.signature.library]
-        explained = {claim for known in of_lock for claim in known.claims}
-        if other_symptoms.unconfirmed(replay, explained) and not replay.seen:
-            replay = _repeated(replay, story, self.store, until)
-        self.interrupted = replay.signal is not None or replay.stopped == (Exit.UNKNOWN, "interrupted")
+        return [known for known in unfixed if known.signature.library == finding.signature.library]
+
+    def _filed(self, job: _Job, ran: _Ran) -> Replayed:
+        """Return the result of a replay. Add its runs to the finding's record, and its other bugs to `entries`."""
+        finding, replay = job.finding, ran.replay
+        of_lock = self._unfixed(finding)
+        explained = _claims(of_lock)
+        self.interrupted |= replay.signal is not None or replay.stopped == (Exit.UNKNOWN, "interrupted")
 
         def as_entry(outcome: Outcome) -> Entry:
-            entry = entry_of(job.file, outcome, time.monotonic() - began_s)
+            entry = entry_of(job.file, outcome, ran.seconds)
             run = {**entry.run, REPLAY: finding.id, CONFIRMED: sorted(other_symptoms.confirmed(replay))}
             results = {**(entry.results or {}), "run": run}
             return replace(entry, name=job.name, results=results, variant=f"replay of {finding.id}")
@@ -237,8 +348,7 @@ class FindingReplays:
         if failures or (clean and not finding.gone):
             story = replay_record.story_id(job.story)
             tally = Tally(last.build, last.settings, has_bug, story, failures, failures + clean, is_passed)
-            with contextlib.suppress(OSError):  # the filing reports a directory that cannot be written
-                storage.add_tally(self.findings, finding.id, tally)
+            storage.add_tally(self.findings, finding.id, replace(tally, run_s=round(replay.run_s, 1)))
         if is_passed:
             return Replayed(last, passed=True, is_unfit=is_unfit, proof=replay.proof)
         return Replayed(last, bool(failures), reason=_reason(replay), is_unfit=is_unfit)
@@ -268,9 +378,8 @@ def _is_telling(replay: replays.Replay, open_findings: Sequence[Finding]) -> boo
         return True
     if any(outcome.scenario.test for outcome in replay.outcomes):  # a search ends at the other bug
         return False
-    explained = {claim for finding in open_findings for claim in finding.claims}
     shown = {entry.claim for trial in replay.trials for entry in trial.others}
-    return bool(shown) and shown <= explained
+    return bool(shown) and shown <= _claims(open_findings)
 
 
 def _limits(replay: replays.Replay) -> list[str]:
@@ -285,12 +394,20 @@ def _reason(replay: replays.Replay) -> str:
     return f"its replay is {replay.describe()}"
 
 
-def _repeated(replay: replays.Replay, story: Scenario, store: Path, until: float) -> replays.Replay:
-    """Return the replay with a further run, if one can start."""
-    if replay.signal or replay.stopped or time.monotonic() + _length_s(story) >= until:
-        return replay
+def _claims(findings: Sequence[Finding]) -> set[str]:
+    return {claim for finding in findings for claim in finding.claims}
+
+
+def _story(file: Path, finding: Finding) -> Scenario:
+    """Return a finding's stored replay, with the bug that it looks for. Raises ScenarioError."""
+    story = scenarios.read(file)
+    return replace(story, reproduces=replays.wanted(story, finding.entry) or Reproduces())
+
+
+def _repeated(replay: replays.Replay, run: Callable[..., replays.Replay]) -> replays.Replay:
+    """Return the replay with a further run."""
     try:
-        again = run_or_test.replay(story, store, until=until, once=True)
+        again = run(once=True)
     except UserError as problem:
         return replace(replay, stopped=(Exit.HARNESS, str(problem)))
     if again.conclusion:  # other cases ran in its place

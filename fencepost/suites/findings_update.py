@@ -14,7 +14,7 @@ from typing import Any
 
 from checker.severity import is_safety, worst_first
 from cluster.plurals import counted
-from fencepost.findings import accepted, storage
+from fencepost.findings import accepted, damage, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.findings.lock_tests import FailureRecord
@@ -24,9 +24,11 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError, read
-from fencepost.suites import sanity_checks, tolerance
+from fencepost.suites import acceptances, sanity_checks, tolerance
+from fencepost.suites.acceptances import Acceptance, Condition
 from fencepost.suites.leads import Lead, brief
 from fencepost.suites.summary import Summary, violated
+from fencepost.suites.unfinished_runs import Unfinished
 from fencepost.terminal_escaping import escape_controls
 
 
@@ -47,6 +49,11 @@ class SuiteFindings:
     leads: Sequence[Lead] = ()
     filed: Mapping[int, Sequence[str]] = field(default_factory=dict)
     replays: Mapping[str, Replayed] = field(default_factory=dict)
+    #: The store's other findings, each with the reason why the suite run says nothing about it.
+    unchecked: Sequence[tuple[Finding, str]] = ()
+    acceptances: Sequence[Acceptance] = ()
+    #: The killed suite runs that this one has taken over.
+    unfinished: Sequence[Unfinished] = ()
 
     def state(self, finding: Finding) -> State:
         return State.ACCEPTED if finding.id in self.accepted else finding.state
@@ -79,12 +86,31 @@ class SuiteFindings:
             parts.append(f"{unseen} not seen")
         if withdrawn := sum(finding.state is State.WITHDRAWN for finding in self.known):
             parts.append(f"{withdrawn} no longer checked")
+        if unchecked := sum(not finding.is_closed for finding, _ in self.unchecked):
+            parts.append(f"{unchecked} not checked")
+        if expired := sum(acceptance.condition is Condition.EXPIRED for acceptance in self.acceptances):
+            parts.append(counted(expired, "expired acceptance"))
         if self.fixed:
             parts.append(f"{len(self.fixed)} fixed")
         return ", ".join(parts) or None
 
     def briefs(self) -> Iterator[tuple[str, str]]:
-        """Yield a label and a line for each finding that needs no whole entry. One that was fixed earlier has none."""
+        """Yield a label and a line for everything in the store and the accepted file that has no whole entry."""
+        yield from self._findings()
+        closed = []
+        for finding, reason in self.unchecked:
+            if finding.is_closed:
+                closed.append(finding.id)
+            else:
+                yield "Not checked", f"{brief(finding)}; {escape_controls(reason)}"
+        if closed:
+            yield "Closed, not checked", ", ".join(closed)
+        for label, text in acceptances.briefs(self.acceptances):
+            yield label, escape_controls(text)
+        yield from (("Unfinished", escape_controls(killed.describe())) for killed in self.unfinished)
+
+    def _findings(self) -> Iterator[tuple[str, str]]:
+        still_fixed = []
         whole = {lead.finding.id for lead in self.leads if lead.urgent}
         labels = {State.ONGOING: "Known", State.ACCEPTED: "Accepted", State.NOT_SEEN: "Not seen"}
         for finding in self.listed:
@@ -100,6 +126,10 @@ class SuiteFindings:
                 yield label, "; ".join(filter(None, (line, self._doubt(finding))))
             elif finding.gone and (doubt := self._doubt(finding)):
                 yield "Not retested", f"{brief(finding)}, fixed earlier; {doubt}"
+            elif finding.gone:
+                still_fixed.append(finding.id)
+        if still_fixed:
+            yield "Still fixed", ", ".join(still_fixed)
 
     def _doubt(self, finding: Finding) -> str:
         """Return why the replay of a finding that did not show is no proof of a fix; empty if it is one."""
@@ -139,7 +169,13 @@ class SuiteFindings:
             }
             for one in self.known
         ]
-        return {"findings": findings, "notes": list(self.notes)}
+        return {
+            "findings": findings,
+            "not_checked": [{"id": one.id, "state": str(one.state), "reason": why} for one, why in self.unchecked],
+            "acceptances": [{**asdict(one.entry), "condition": str(one.condition)} for one in self.acceptances],
+            "unfinished": [asdict(killed) for killed in self.unfinished],
+            "notes": list(self.notes),
+        }
 
 
 def conclude(
@@ -154,11 +190,13 @@ def conclude(
     only_safety: bool = False,
     interrupted: bool = False,
     replays: Mapping[str, Replayed] | None = None,
+    foreign: Mapping[str, str] | None = None,
 ) -> tuple[Summary, SuiteFindings]:
     """Store the findings, and return the suite's summary and its findings.
 
     Accepted findings do not fail the suite. With `only_new`, findings that were already known do not either, and
-    with `only_safety`, nor do those about availability.
+    with `only_safety`, nor do those about availability. The end of an acceptance is a deadline, so it fails even
+    `only_new`. `foreign` says why a finding was not the suite run's to replay.
     """
     now = datetime.now(UTC)
     replays = replays or {}
@@ -169,12 +207,20 @@ def conclude(
     known = [update.known[one] for one in sorted(update.counted)]
     tolerated = frozenset(accepted.of(update.known.values(), decided, now.date()))
     found = SuiteFindings(known, tolerated, update.problem, _notes_on_ids(update, known, decided), replays=replays)
-    in_force = accepted.in_force(list(update.known.values()), decided, now.date())
+    stored = list(update.known.values())
+    in_force = accepted.in_force(stored, decided, now.date())
+    listed = acceptances.of(decided, stored, {one.id for one in known if one.nights[-1].seen}, now.date())
+    overdue = {name for one in listed if one.condition is Condition.EXPIRED for name in one.shown}
+    late = "the suite ended before its replay"
+    unchecked = [(one, (foreign or {}).get(one.id, late)) for one in stored if one.id not in update.counted]
+    found = replace(found, acceptances=listed, unchecked=unchecked)
+    for file in damage.without_record(findings) if update.problem is None else ():
+        entries.append(Entry(file, file.parent.name, Status.BAD_FILE, f"{file}: is missing; {damage.REMEDY}"))
 
     def is_known(shown: storage.Shown) -> bool:
         finding = update.known[shown.finding]
         is_news = finding.appeared or shown.bug_id in finding.nights[-1].news
-        return (finding.id, shown.bug_id) in in_force or (only_new and not is_news)
+        return (finding.id, shown.bug_id) in in_force or (only_new and not is_news and finding.id not in overdue)
 
     marked = list(entries)
     failing: set[str] = set()

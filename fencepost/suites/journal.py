@@ -10,11 +10,12 @@ import contextlib
 import json
 import logging
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from cluster.places.ownership_markers import Harness
 from fencepost.atomic_files import document, masked_json
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
@@ -26,6 +27,8 @@ from fencepost.suites.planning import Job
 logger = logging.getLogger(__name__)
 
 FOLDER = "suites"
+#: Marks a suite run without an end, all of whose violations have been filed.
+_SETTLED = "settled"
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +74,7 @@ class Journal:
         except layout.StoreError as problem:
             logger.warning("the suite's journal cannot be written: %s", problem)
             return Journal(None, seed, budget_s)
-        journal._write({"suite": name, "seed": seed, "budget_s": budget_s})
+        journal._write({"suite": name, "seed": seed, "budget_s": budget_s, "harness": str(Harness.this())})
         return journal
 
     @staticmethod
@@ -87,10 +90,10 @@ class Journal:
             FinishedRun(line.get("number", number), line["place"], line["at_s"], _entry(line, folder))
             for number, line in enumerate(ended, 1)
         )
-        if not found[-1].read_bytes().endswith(b"\n"):
-            with found[-1].open("a") as file:
-                file.write("\n")
-        return Journal(found[-1], lines[0]["seed"], lines[0].get("budget_s"), done)
+        _end_line(found[-1])
+        journal = Journal(found[-1], lines[0]["seed"], lines[0].get("budget_s"), done)
+        journal._write({"harness": str(Harness.this())})
+        return journal
 
     def add(self, job: Job, at_s: float, entry: Entry) -> None:
         known = {
@@ -107,8 +110,7 @@ class Journal:
 
     def end(self, exit_code: int) -> None:
         """Mark the suite run as complete. An interrupted one stays open for `resume`."""
-        if not self.interrupted:
-            self._write({"end": exit_code})
+        self._write({_SETTLED if self.interrupted else "end": exit_code})
 
     def _write(self, line: Mapping[str, Any]) -> None:
         if self.path is None:
@@ -141,12 +143,64 @@ def last(folder: Path) -> PastSuiteRun | None:
     return PastSuiteRun(str(lines[0]["suite"]), found.parent.name, runs.count(Status.PASSED), len(runs))
 
 
+@dataclass(frozen=True, slots=True)
+class Abandoned:
+    """The journal of a killed suite run, with the number of its finished `runs`."""
+
+    path: Path
+    runs: int
+
+    @property
+    def name(self) -> str:
+        return Journal(self.path, 0).name
+
+    @property
+    def stamp(self) -> str:
+        """The second in which it began, as in the name of a run's directory."""
+        return "".join(self.path.parent.name.partition("Z")[:2])
+
+    def settle(self) -> None:
+        """Record that its violations have been filed. It can still be resumed."""
+        with contextlib.suppress(OSError):
+            _end_line(self.path)
+            Journal(self.path, 0)._write({_SETTLED: None})
+
+
+def abandoned(folder: Path) -> Iterator[Abandoned]:
+    """Yield the killed suite runs of a store that have not been settled."""
+    for path in sorted((folder / FOLDER).glob("*/*/journal.jsonl")):
+        lines = _lines(path)
+        if lines and not lines[-1].keys().isdisjoint(("end", _SETTLED)):
+            continue
+        harness = next((Harness.parse(str(line["harness"])) for line in reversed(lines) if "harness" in line), None)
+        if harness is None:  # earlier releases settled nothing, so their older journals are history
+            is_due = path == max(path.parent.parent.glob("*/journal.jsonl"))
+        else:  # this process runs one suite at a time
+            is_due = harness == Harness.this() or not harness.alive()
+        if is_due:
+            yield Abandoned(path, len({line.get("number", line["at_s"]) for line in lines if "place" in line}))
+
+
+def listed_runs(folder: Path) -> set[tuple[str, ...]]:
+    """Return the directories of the finished runs of all suite runs in a store, as their last two parts."""
+    lines = (line for path in (folder / FOLDER).glob("*/*/journal.jsonl") for line in _lines(path))
+    return {Path(line["folder"]).parts[-2:] for line in lines if line.get("folder")}
+
+
+def _end_line(path: Path) -> None:
+    """End a line that was cut off when the suite was killed."""
+    if not path.read_bytes().endswith(b"\n"):
+        with path.open("a") as file:
+            file.write("\n")
+
+
 def _lines(path: Path) -> list[dict[str, Any]]:
     """Parse a journal, skipping a line that was cut off when the suite was killed."""
     found: list[dict[str, Any]] = []
     for line in path.read_text(encoding="utf-8", errors="replace").splitlines():
         with contextlib.suppress(ValueError):
-            found.append(json.loads(line))
+            if isinstance(parsed := json.loads(line), dict):
+                found.append(parsed)
     return found
 
 

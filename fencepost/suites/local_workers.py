@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from multiprocessing.connection import Connection
+from multiprocessing.context import ForkServerContext
 from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Protocol
@@ -73,8 +74,7 @@ def run(
     lacks_time: LacksTime = lambda *_: None,
 ) -> bool:
     """Run the plan's jobs, up to `width` at a time. Return whether an interrupt or a full disk ended them."""
-    context = multiprocessing.get_context("forkserver")
-    context.set_forkserver_preload(["cluster.places.local", "fencepost.runs.runner", "fencepost.suites.local_workers"])
+    context = process_context()
     processes: dict[int, tuple[BaseProcess, float]] = {}
     interrupted = False
 
@@ -104,6 +104,12 @@ def run(
                     process.terminate()
 
 
+def process_context() -> ForkServerContext:
+    context = multiprocessing.get_context("forkserver")
+    context.set_forkserver_preload(["cluster.places.local", "fencepost.runs.runner", "fencepost.suites.local_workers"])
+    return context
+
+
 def _receive(pipe: Connection, job: Job, lacks_time: LacksTime) -> Entry | None:
     with contextlib.suppress(EOFError), pipe:
         while not isinstance(message := pipe.recv(), Entry):
@@ -117,8 +123,8 @@ def _crashed(job: Job, process: BaseProcess, seconds: float) -> Entry:
     return Entry(job.entry.file, job.entry.file.stem, Status.HARNESS, message, seconds=seconds)
 
 
-def _work(pipe: Connection, job: Job, store: Path, file_bugs: FileBugs | None) -> None:
-    """Run one job in its own process and send back the entry. Output goes only to the run's log."""
+def detach() -> None:
+    """Give a run's process its own session, which ends with the suite. Output goes only to the run's log."""
     # Linux divides CPU time by session, and each node and client has its own. If all runs shared one session, together
     # they would get one client's share and miss their steps.
     os.setsid()
@@ -126,6 +132,11 @@ def _work(pipe: Connection, job: Job, store: Path, file_bugs: FileBugs | None) -
     nowhere = os.open(os.devnull, os.O_RDWR)
     for stream in (0, 1, 2):
         os.dup2(nowhere, stream)
+
+
+def _work(pipe: Connection, job: Job, store: Path, file_bugs: FileBugs | None) -> None:
+    """Run one job in its own process and send back the entry."""
+    detach()
     quiet = Console(quiet=True)
     with time_needed.reported_to(pipe.send):
         entry, _ = run_entry(

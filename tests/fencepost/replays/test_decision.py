@@ -3,12 +3,16 @@
 import itertools
 import json
 import re
+import threading
+from types import SimpleNamespace
 
 import pytest
 
 from checker import Finding, Verdict
-from fencepost import run_or_test
+from fencepost import replays, run_or_test
 from fencepost.diagnosis import first_violations
+from fencepost.replays import driver
+from fencepost.replays.workers import Workers
 from fencepost.report import bug_entry
 from fencepost.scenario import fault_plan, load
 from tests.fencepost.replays import outcomes
@@ -155,3 +159,34 @@ def test_a_run_and_its_replay_lead_with_what_a_client_saw_if_that_is_unsafe(othe
     times = {"agreement": 1.0, other: 2.0}
     findings = [Finding(check, Verdict.INVALID, "", data={"exited_s": time_s}) for check, time_s in times.items()]
     assert first_violations.select(findings)[0].claim == first
+
+
+@pytest.fixture
+def story(tmp_path):
+    (tmp_path / "story.yaml").write_text(SCENARIO % (outcomes.CHECK, "not tried"))
+    return load(tmp_path / "story.yaml")
+
+
+def test_parallel_runs_are_as_many_as_serial_ones(story, tmp_path, monkeypatch):
+    numbers, first_three = itertools.count(), threading.Barrier(3, timeout=60)
+
+    def run(scenario, *_, **__):
+        if (number := next(numbers)) < 3:
+            first_three.wait()
+        return outcomes.of(scenario, tmp_path / f"run{number}", PASSED)
+
+    monkeypatch.setattr(Workers, "share", lambda _: 3)
+    replay = replays.replay(story, story.reproduces, tmp_path, run=run)
+    assert (replay.exit, replay.clean) == (0, 5)
+
+
+def test_no_run_starts_that_would_end_too_late(story, tmp_path, monkeypatch):
+    limits = []
+
+    def run(scenario, *_, until, **__):
+        limits.append(until)
+        return outcomes.of(scenario, tmp_path / f"run{len(limits)}", PASSED)
+
+    monkeypatch.setattr(driver, "time", SimpleNamespace(monotonic=lambda: 40 * len(limits)))
+    replay = replays.replay(story, story.reproduces, tmp_path, run=run, until=100, deadline=200)
+    assert (replay.exit, limits) == (3, [200, 200])

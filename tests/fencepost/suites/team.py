@@ -78,6 +78,7 @@ class Team:
     def __init__(self, folder, runs, seed=0, **scenarios):
         self.folder, self.scenarios = folder, scenarios
         self.rates, self.accepted, self.outcomes, self.commit = {}, [], [], 0
+        self.expired = set()
         self._runs, self._draws, self._runs_max = runs, random.Random(seed), math.inf
 
     @property
@@ -89,10 +90,20 @@ class Team:
         self.commit += commit
         for name, text in self.scenarios.items():
             (self.folder / f"{name}.yaml").write_text(text)
-        accepted = [{"signature": name, "reason": "known"} for name in self.accepted]
+        ends = {name: {"until": "2020-01-01"} for name in self.expired}
+        accepted = [{"signature": name, "reason": "known", **ends.get(name, {})} for name in self.accepted]
         (self.folder / "accepted.yaml").write_text(json.dumps({"accepted": accepted}))
         (self.folder / "night.yaml").write_text(json.dumps({"scenarios": [f"{name}.yaml" for name in self.scenarios]}))
-        return self.command("suite", "night.yaml", "--accepted", "accepted.yaml", *options, killed_after=killed_after)
+        files = "--accepted", "accepted.yaml", "--summary", "summary.json"
+        return self.command("suite", "night.yaml", *files, *options, killed_after=killed_after)
+
+    @property
+    def summary(self):
+        return document(self.folder / "summary.json")
+
+    def rename(self, old, new):
+        self.scenarios = {new if name == old else name: text for name, text in self.scenarios.items()}
+        (self.folder / f"{old}.yaml").unlink(missing_ok=True)
 
     def command(self, *arguments, killed_after=math.inf):
         self.outcomes, self._runs_max = [], killed_after

@@ -1,5 +1,6 @@
 """The life of a finding over many nights, in which bugs come and go, scenarios are edited and suites are killed."""
 
+import json
 import math
 import shutil
 import time
@@ -32,10 +33,16 @@ WRONG = (
     SPLIT.replace("partition, shape: isolated-leader", "disk-wipe, target: all").replace("for: 3s", "for: 1s"),
 )
 VERSIONS = {
-    "takeover": [TAKEOVER, TAKEOVER.replace("within: 2s", "within: 12s")],
+    "takeover": [
+        TAKEOVER,
+        TAKEOVER.replace("within: 2s", "within: 12s"),
+        TAKEOVER.replace("after: takeover, client: 1, do: release", "after: takeover, client: 0, do: release"),
+    ],
     "queue": [QUEUE, QUEUE.replace(", expect: granted", ""), WRONG[0]],
     "split": [SPLIT, MILD_SPLIT, SPLIT.partition("nemesis")[0], WRONG[1]],
 }
+FILES = ["finding.json", "repro.yaml", "repro.origin", "versions.json"]
+DAMAGE = [lambda text: f"<<<<<<< HEAD\n{text}=======\n{text}>>>>>>> theirs\n", lambda _: "", lambda text: "{" + text]
 BUGS = st.sampled_from([ANY_TOKEN, LATE_EXPIRY, UNFAIR, MINORITY])
 
 
@@ -166,8 +173,10 @@ class Nights(RuleBasedStateMachine):
     def __init__(self, folder, runs):
         super().__init__()
         self.team = Team(folder, runs)
-        self.filed, self.tolerated = set(), set()
+        self.filed = set()
         self.was_killed = False
+        #: The present name of each scenario, and the symptom of each accepted ID.
+        self.names, self.symptoms = {name: name for name in VERSIONS}, {}
 
     @initialize(names=st.sets(st.sampled_from(list(VERSIONS)), min_size=1), bugs=st.sets(BUGS, min_size=1))
     def begin(self, names, bugs):
@@ -181,8 +190,38 @@ class Nights(RuleBasedStateMachine):
 
     @rule(name=st.sampled_from(list(VERSIONS)), version=st.integers(0, 3), commit=st.booleans())
     def edit(self, name, version, commit):
-        self.team.scenarios[name] = VERSIONS[name][version % len(VERSIONS[name])]
+        self.team.scenarios[self.names[name]] = VERSIONS[name][version % len(VERSIONS[name])]
         self.night(commit)
+
+    @rule(name=st.sampled_from(list(VERSIONS)))
+    def rename(self, name):
+        """A new name changes nothing: the suite goes on checking the same findings."""
+        self.night(commit=False)
+        before = {finding["id"] for finding in self.team.summary["findings"] if finding["state"] == "ongoing"}
+        self.team.rename(self.names[name], f"{self.names[name]}x")
+        self.names[name] += "x"
+        self.night(commit=False)
+        assert before <= {finding["id"] for finding in self.team.summary["findings"]}, self.team.done.stdout
+
+    @precondition(lambda self: self.filed)
+    @rule(choice=st.integers(0, 9), name=st.sampled_from(FILES), damage=st.sampled_from(DAMAGE))
+    def damage(self, choice, name, damage):
+        """The night names the file and does not pass. The team then restores its findings."""
+        findings, backup = self.team.folder / "store/findings", self.team.folder / "backup"
+        self.night(commit=False)
+        file = findings / sorted(self.filed)[choice % len(self.filed)] / name
+        shutil.copytree(findings, backup)
+        file.write_text(damage(file.read_text()))
+        assert self.team.night(commit=False) in (1, 254)
+        assert file.name in self.team.done.stderr + json.dumps(self.team.summary)
+        shutil.rmtree(findings)
+        backup.rename(findings)
+
+    @precondition(lambda self: self.team.accepted)
+    @rule(choice=st.integers(0, 9))
+    def expire(self, choice):
+        self.team.expired.add(self.team.accepted[choice % len(self.team.accepted)])
+        self.night(commit=False)
 
     @precondition(lambda self: self.filed)
     @rule(choice=st.integers(0, 9))
@@ -190,7 +229,7 @@ class Nights(RuleBasedStateMachine):
         known = [(signature, finding.own_step) for finding in self.team.findings for signature in finding.signatures]
         signature, step = known[choice % len(known)]
         self.team.accepted.append(signature.id)
-        self.tolerated.add(step if signature.claim == "asserted" else signature.claim)
+        self.symptoms[signature.id] = step if signature.claim == "asserted" else signature.claim
         self.night(commit=False)
 
     @rule(killed_after=st.integers(1, 5), resume=st.booleans())
@@ -210,8 +249,10 @@ class Nights(RuleBasedStateMachine):
         self.filed = {finding.id for finding in team.findings}
         shown = set(filter(None, map(worst_symptom, team.outcomes)))
         if code is not None:
-            milder = {"fencing", "agreement"} if "mutual-exclusion" in self.tolerated else set()
-            if shown - self.tolerated - milder:
+            self.check_account()
+            tolerated = {symptom for name, symptom in self.symptoms.items() if name not in team.expired}
+            milder = {"fencing", "agreement"} if "mutual-exclusion" in tolerated else set()
+            if shown - tolerated - milder or any(one["state"] == "new" for one in team.summary["findings"]):
                 assert code == 1, team.done.stdout
             if not shown and not self.was_killed:
                 assert code == 0, team.done.stdout
@@ -221,11 +262,22 @@ class Nights(RuleBasedStateMachine):
                     assert not any(finding.nights[-1].fixed for finding in own), team.done.stdout
         self.was_killed = code is None
 
+    def check_account(self):
+        team, summary = self.team, self.team.summary
+        assert sorted(one["id"] for one in (*summary["findings"], *summary["not_checked"])) == sorted(self.filed)
+        conditions = {one["signature"]: one["condition"] for one in summary["acceptances"]}
+        assert conditions.keys() == set(team.accepted)
+        assert {name for name, condition in conditions.items() if condition == "expired"} == team.expired
+        assert all(name in team.done.stdout for name in (*self.filed, *team.expired)), team.done.stdout
+        assert self.was_killed or not summary["unfinished"]
+
     def teardown(self):
         """A correct build turns green, once the bugs of a killed night have been reported."""
         team = self.team
         team.rates.clear()
-        team.scenarios = {name: VERSIONS[name][0] if text in WRONG else text for name, text in team.scenarios.items()}
+        team.scenarios = {
+            name: VERSIONS[name.rstrip("x")][0] if text in WRONG else text for name, text in team.scenarios.items()
+        }
         if self.was_killed:
             team.night()
         assert not team.scenarios or team.night() == 0, team.done.stdout

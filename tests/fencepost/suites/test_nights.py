@@ -70,11 +70,11 @@ def test_the_new_bug_of_a_scenario_gets_a_story(night, tmp_path, monkeypatch):
     assert night(load=CALM)[1]["findings"][0]["state"] == "resolved"
 
 
-def test_a_finding_that_cannot_be_replayed_is_neither_fixed_nor_a_failure(night, tmp_path):
+def test_a_finding_whose_replay_is_damaged_is_an_error_and_not_fixed(night, tmp_path):
     night(load=f"mutant: every-node-grants\n{CALM}")
     next(tmp_path.glob("store/findings/*/repro.yaml")).write_text("{")
     code, summary, _ = night(load=CALM)
-    assert (code, summary["findings"][0]["state"]) == (0, "not seen")
+    assert (code, summary["findings"][0]["state"]) == (Exit.BAD_INPUT, "not seen")
 
 
 def test_a_finding_that_is_accepted_is_no_news_on_any_machine(night, tmp_path):

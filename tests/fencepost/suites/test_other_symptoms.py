@@ -25,6 +25,7 @@ def trial(scenario, store, is_down):
         story.call(second * 1000, 5, 1, "acquire", ASKED, "fail", key="free")
     entry = story.run(store, claims=("mutual-exclusion", "available"))
     outcome = Outcome(scenario, RunFolder(entry.folder), results_of(entry.results))
+    outcome.folder.repro.write_text(f"{CALM}name: load\n")
     others = tuple(BugEntry(claim, "") for claim in outcome.results.violated)
     return Trial(outcome, Shown.OTHER_BUG if others else Shown.NOTHING, others=others)
 
