@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 
+from checker.faults.traits import Effect, traits
 from nemesis.injector import Fault
 from nemesis.partition_shapes import majority
 
@@ -14,9 +15,12 @@ class LeaderReplacement:
         self._nodes = nodes
         #: The latest node that was seen to lead.
         self.leader: str | None = None
+        #: How often a leader was replaced, elected again or restarted. A probe may not show a second term.
+        self.elections = 0
         self._checks: list[Callable[[], None]] = []
 
     def see(self, leader: str) -> None:
+        self.elections += self.leader is not None
         self.leader = leader
         for check in self._checks:
             check()
@@ -34,6 +38,7 @@ class LeaderReplacement:
             if self.leader is not None and (self.leader != before or self.spares(fault, self.leader)):
                 replaced()
 
+        self.elections += traits(fault.kind).effect is Effect.RESTARTS and before in fault.targets
         self._checks.append(check)
         try:
             check()

@@ -94,6 +94,14 @@ class Cast:
             (other for other, node in self.bound.items() if node == leader and self._roles[other] != LEADER), None
         )
 
+    def predecessor(self, role: str, leader: str | None) -> str | None:
+        """Return the earlier `leader` role that has the `leader` for which this role is waiting; None if none does."""
+        if self._roles[role] != LEADER or role in self.bound:
+            return None
+        return next(
+            (other for other, node in self.bound.items() if (node, self._roles[other]) == (leader, LEADER)), None
+        )
+
     def why_unbound(self, role: str, leader: str | None) -> str:
         """Return what did not happen, for a role that got no node. `leader` is the latest that was seen."""
         kind = self._roles[role]

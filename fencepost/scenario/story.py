@@ -14,7 +14,7 @@ from fencepost.scenario.workload import script_time_limit_ns
 from nemesis import elections, roles
 from nemesis.node_references import OF_STEP, node_of, targets_of
 from nemesis.spec import FaultSpec
-from nemesis.step_signals import REPLACED
+from nemesis.step_signals import HEALED, REPLACED
 from workloads.spec import LEAD, Step
 
 #: With three nodes, the wrong one wins every other election. That leaves one run in 32 without its story.
@@ -97,7 +97,17 @@ def rounds_max(scenario: Scenario) -> int:
     if scenario.repeat > 1:
         return ATTEMPTS_PER_ROUND * scenario.repeat
     leaders = sum(kind == roles.LEADER for kind in scenario.roles.values())
-    return 1 + (SPARE_ROUNDS if 0 < leaders < len(scenario.roles) else 0)
+    may_be_unlucky = 0 < leaders < len(scenario.roles) or (leaders > 1 and _lets_leader_return(scenario))
+    return 1 + SPARE_ROUNDS * may_be_unlucky
+
+
+def _lets_leader_return(scenario: Scenario) -> bool:
+    """Return whether a fault may end before another node has taken over."""
+    awaited = events(scenario)
+    return any(
+        not fault.is_open_ended or (f"{fault.id}{HEALED}" in awaited and fault.until != (f"{fault.id}{REPLACED}",))
+        for fault in scenario.nemesis
+    )
 
 
 def round_limit_ns(scenario: Scenario) -> int:

@@ -71,6 +71,8 @@ class Round:
         self._cast = roles.Cast(means.place, scenario.roles, assignment, self._on_bound)
         self._tasks = asyncio.TaskGroup()
         self._early_moves: list[asyncio.Task[None]] = []
+        #: The number of elections at the time when each role was bound.
+        self._elections: dict[str, int] = {}
         #: Whether the round did not happen only because of who won an election.
         self.unlucky = False
         #: Whether it did not happen because no node took over, or one did not serve, within the recovery bound.
@@ -166,6 +168,7 @@ class Round:
         await self._bounded(seats.move(client, node), lambda: f"client {client} did not start at {node}")
 
     def _on_bound(self, role: str, node: str) -> None:
+        self._elections[role] = self._means.nemesis.replacement.elections
         self._narrator.bound(role, node, self._scenario.roles[role])
         self._move_early(role, node)
 
@@ -329,10 +332,28 @@ class Round:
         seen, since_s = self._means.nemesis.replacement, self._time()
         while self._time() - since_s < SETTLED_S:
             await asyncio.sleep(roles.POLL_S)
-            if self._cast.usurper(role, seen.leader) is None or not self._means.nemesis.spares(str(seen.leader)):
+            leader = str(seen.leader)
+            if not self._means.nemesis.spares(leader):
+                is_taken = False
+            elif self._elected_again(role):  # a cluster that has elected no node at all has stalled
+                is_taken = await self._cast.leads(leader)
+            else:
+                is_taken = self._cast.usurper(role, leader) is not None
+            if not is_taken:
                 since_s = self._time()
+        why = self._cast.why_unbound(role, seen.leader)
+        if (winner := self._elected_again(role)) is not None:
+            why = (
+                f"{winner} was elected again (`do: lead` chooses the winner), so no node was found for the role {role}"
+            )
         self.unlucky = not self._narrator.over.is_set()
-        raise self._off_course(self._cast.why_unbound(role, seen.leader))
+        raise self._off_course(why)
+
+    def _elected_again(self, role: str) -> str | None:
+        """Return the earlier `leader` role whose node led last, if there has been an election since it was bound."""
+        seen = self._means.nemesis.replacement
+        earlier = self._cast.predecessor(role, seen.leader)
+        return earlier if earlier is not None and seen.elections > self._elections[earlier] else None
 
 
 def _private(events: Sequence[str], owner: str | None) -> tuple[str, ...]:

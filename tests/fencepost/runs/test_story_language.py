@@ -217,6 +217,20 @@ def test_a_story_starts_again_if_its_follower_wins_the_election(perform):
     assert max(len(story.rounds(run.events)) for run in runs) > 1
 
 
+def test_a_story_starts_again_if_its_first_leader_is_elected_again(perform):
+    steps = f"{FIRST}, node: old", "id: second, after: crash.healed, client: 1, node: new, do: acquire, retry: 5s"
+    crash = "id: crash, fault: kill, target: all, after: first, for: 1s"
+    runs = [perform(steps, [crash], ROLES, seed=seed) for seed in range(4)]
+    assert {run.results.exit_code for run in runs} == {0}
+    assert max(len(story.rounds(run.events)) for run in runs) > 1
+
+
+def test_a_leader_that_no_election_has_confirmed_does_not_restart_the_story(perform):
+    steps = f"{FIRST}, node: old", "id: second, after: first, client: 1, node: new, do: acquire"
+    run = perform(steps, ["fault: kill, target: old, after: first, at: 3500ms, for: 3s"], ROLES)
+    assert (run.results.exit_code, len(story.rounds(run.events))) == (0, 1)
+
+
 def test_an_intended_death_is_not_shown_as_an_error(perform):
     assert "error" not in step_table.lines(perform([FIRST, "client: 0, do: die"]).events)[-1]
 
