@@ -106,21 +106,21 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
         source = f"./{SUITE.parent / name}"
     builds, unbuilt = _builds(scenarios)
     if unbuilt:
-        notes.append(f"the job cannot build {', '.join(unbuilt)}: add a step, or `build` to the Compose file")
+        notes.append(f"the job cannot build or pull {', '.join(unbuilt)}: add a step, or `build` to the Compose file")
     files[target] = _render(provider, scenarios, source, pipeline.stage, builds).encode()
     return files, notes
 
 
 def _builds(scenarios: Sequence[Scenario]) -> tuple[list[str], list[str]]:
-    """Return the commands that build the project's own images, and the names of those that have no known command.
+    """Return the commands that build the project's own images, and the names of those that the job cannot get.
 
     The command that `fencepost.toml` declares for `repro --build` is preferred to a guess.
     """
     if declared := option_defaults.of("repro", "build"):
         return [str(declared)], []
     root = Path.cwd()
-    own = {one.name: one for scenario in scenarios for one in prebuilt_images.of(scenario, root) if one.own}
-    commands = {name: one.build_command(root) for name, one in own.items()}
+    images = (image for scenario in scenarios for image in prebuilt_images.of(scenario, root))
+    commands = {image.name: image.build_command(root) for image in images if image.own or image.is_local}
     return [f"{command} {_LABEL}" for command in commands.values() if command], [
         name for name, command in commands.items() if command is None
     ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import textwrap
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -92,13 +93,15 @@ def new(
         return
     if name is None:
         raise UserError(f"new {kind}: a NAME is required")
-    write = {
+    writers: dict[str, Callable[[str, Path], starter_files.Skeleton]] = {
         "library": starter_files.library,
-        "service": starter_files.service,
+        "service": partial(starter_files.service, compose=compose or ()),
         "system": starter_files.system,
         "scenario": starter_files.scenario,
-    }[kind]
-    written = write(name, folder) if language == "python" else starter_files.program(name, folder, language)
+    }
+    written = writers[kind](name, folder) if language == "python" else starter_files.program(name, folder, language)
+    if compose and kind != "service":  # it may be a default of fencepost.toml, and so is no error
+        print("--compose was not used: it applies only to a service or a story")
     if written.runs:
         _print_next(written, "the files work as they are; replace the example with your lock")
     else:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 import keyword
+import os
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -73,17 +74,24 @@ def program(name: str, folder: Path, language: str) -> Skeleton:
     return _write(folder, adapter, files)
 
 
-def service(name: str, folder: Path) -> Skeleton:
+def service(name: str, folder: Path, compose: Sequence[Path] = ()) -> Skeleton:
     """Write an adapter for a Compose project and a scenario, and an example project if needed. Raises UserError."""
     module = _module(name)
-    own = next((file for file in _COMPOSE_FILES if (folder / file).exists()), None)
+    for file in compose:
+        if not file.is_file():
+            raise UserError(f"--compose: {file} {'is not a file' if file.exists() else 'does not exist'}")
+    # An adapter's paths are relative to its own directory.
+    own = [os.path.relpath(file.parent.resolve() / file.name, folder.resolve()) for file in compose]
+    own = own or [file for file in _COMPOSE_FILES if (folder / file).exists()][:1]
+    named = json.dumps(own if len(own) > 1 else next(iter(own), "compose.yaml"), ensure_ascii=False)
+    client = _filled("service-client.py", module).replace('"compose.yaml"', named)
     example = {"compose.yaml": "service-compose.yaml", f"{module}_server.py": "service-server.py"}
     files = {
-        **{file: _filled(template, module) for file, template in example.items() if own is None},
-        f"{module}.py": _filled("service-client.py", module).replace("compose.yaml", own or "compose.yaml"),
+        **{file: _filled(template, module) for file, template in example.items() if not own},
+        f"{module}.py": client,
         f"{module}.yaml": _filled("service.yaml", module),
     }
-    return replace(_write(folder, module, files), runs=own is None)
+    return replace(_write(folder, module, files), runs=not own)
 
 
 def system(name: str, folder: Path) -> Skeleton:

@@ -38,6 +38,8 @@ class Prebuilt:
     own: bool
     tagged_s: float
     dockerfile: Path | None
+    #: Whether it was made on this machine, so that another cannot pull it.
+    is_local: bool = False
 
     def is_newer_than(self, time_s: float) -> bool:
         return self.tagged_s >= time_s
@@ -62,18 +64,22 @@ def of(scenario: Scenario, repository: Path) -> list[Prebuilt]:
     no_other_source = not any("build" in one or _mounts(one, repository) for one in services.values())
     dockerfiles = [file for file in source_files(repository) if _DOCKERFILE.fullmatch(file.name)]
     unbuilt = {name: str(one["image"]) for name, one in services.items() if "build" not in one}
-    found, doubtful = [], set()
+    found, doubtful, local = [], set(), set()
     for image in dict.fromkeys(one for one in unbuilt.values() if one != images.PYTHON):
         details = inspect(image)
         made_here = bool(dockerfiles) and bool(details) and _was_built_here(details)
         runs_nodes = any(unbuilt.get(node) == image for node in nodes)
         own = made_here or (runs_nodes and unknown_server and no_other_source)
-        if not own and made_here is None and runs_nodes and not scenario.system.startswith(re.split("[:@]", image)[0]):
+        may_be_made = runs_nodes and not scenario.system.startswith(re.split("[:@]", image)[0])
+        if not own and made_here is None and may_be_made:
             doubtful.add(image)
+        was_built = bool(details) and _was_built_here(details)
+        if was_built or (was_built is None and may_be_made):
+            local.add(image)
         found.append((image, own, _tagged_s(details)))
     alone = sum(own for _, own, _ in found) == 1 and [file.name for file in dockerfiles] == ["Dockerfile"]
     return [
-        Prebuilt(image, own or image in doubtful, time_s, dockerfiles[0] if own and alone else None)
+        Prebuilt(image, own or image in doubtful, time_s, dockerfiles[0] if own and alone else None, image in local)
         for image, own, time_s in found
     ]
 

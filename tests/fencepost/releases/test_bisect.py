@@ -255,6 +255,15 @@ def test_the_nightly_job_builds_the_image_before_the_suite(world, monkeypatch, p
     assert any("tinylock:dev" in note for note in notes) is not Path("Dockerfile").exists()
 
 
+@pytest.mark.parametrize(("digests", "is_named"), [([], True), (["tinylock@sha256:1"], False)])
+def test_an_image_that_no_registry_has_is_named_although_a_file_is_mounted(world, monkeypatch, digests, is_named):
+    monkeypatch.setattr(workflow.install_source, "url", lambda: "https://example.org/fencepost.whl")
+    Path("Dockerfile").unlink()
+    world.service["volumes"] = [{"type": "bind", "source": str(world.root / "server.py")}]
+    world.image["RepoDigests"] = digests
+    assert any("tinylock:dev" in note for note in workflow.write("github", world.root)) is is_named
+
+
 MERGE_REQUEST, SCHEDULE = ({"if": f'$CI_PIPELINE_SOURCE == "{one}"'} for one in ("merge_request_event", "schedule"))
 MAIN = {"if": "$CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH"}
 
