@@ -36,6 +36,7 @@ nav:
   - Explanation:
       - explanation/method.md
       - explanation/verdicts.md
+      - explanation/chances.md
       - explanation/limits.md
       - findings.md
   - Reference:

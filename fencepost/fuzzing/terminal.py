@@ -6,6 +6,8 @@ from pathlib import Path
 
 from rich.console import Console
 
+from fencepost.chance_table import ChanceTable
+from fencepost.exits import Exit
 from fencepost.findings import same_bug
 from fencepost.fuzzing.simulated.fuzz import Tally
 from fencepost.report import bug_entry
@@ -25,3 +27,6 @@ def show_bugs(runs: list[str], store: Path, console: Console) -> None:
 def show_gaps(tally: Tally, console: Console) -> None:
     for line in tally.gaps.lines():
         console.print(line, style="yellow", markup=False, highlight=False, soft_wrap=True)
+    if tally.exit in (Exit.VALID, Exit.COVERAGE) and not tally.as_expected:
+        for line in ChanceTable(tally.gaps.chances).lines():
+            console.print(line, markup=False, highlight=False, soft_wrap=True)

@@ -9,7 +9,9 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from checker.chance_counts import total
 from cluster.plurals import counted
+from fencepost.chance_table import ChanceTable
 from fencepost.exits import Exit
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.report import bug_entry
@@ -46,9 +48,19 @@ def show(summary: Summary, found: SuiteFindings, console: Console) -> None:
     lines = [""]
     for lead in (one for one in found.leads if one.urgent):
         lines += [*lead.entry().lines("NEW  " if lead.finding in found.new else "KNOWN  "), ""]
+    lines += _chance_lines(summary)
     for label, text in [*found.briefs(), *_next_night(summary), ("Result", escape_controls(summary.severity))]:
         lines += bug_entry.wrapped(f"{label}: ", text)
     bug_entry.show(lines, console)
+
+
+def _chance_lines(summary: Summary) -> list[str]:
+    """Return the table of the real locks' chances and an empty line, unless a run has shown a violation."""
+    if summary.exit is Exit.VIOLATED:
+        return []
+    chances = total(results_of(entry.results).chances for entry in summary.entries if not entry.planted)
+    lines = list(ChanceTable(chances).lines())
+    return [*lines, ""] if lines else []
 
 
 def _next_night(summary: Summary) -> Iterator[tuple[str, str]]:

@@ -1,15 +1,17 @@
 """Tracks what the runs of a fuzzing search left untested.
 
 One random variant need not reach the coverage minimums. The search fails on coverage only if all runs of a lock miss
-the same minimum, or if a kind of fault failed in every run that planned it.
+the same minimum, or if a kind of fault failed in every run that planned it. Chances are judged by their sum.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from checker.chance_counts import Chances, total, undecided
+from checker.chances import verdicts
 from checker.verdict import COVERAGE
 from cluster.plurals import counted
 from fencepost.runs.results.caveats import CaveatCounts, below_floor, caveats
@@ -33,16 +35,19 @@ class RunGaps:
     #: The planned kinds of fault that never took effect, each with the cause, and those that did.
     failed_faults: Mapping[str, str] = field(default_factory=dict)
     injected: frozenset[str] = frozenset()
+    chances: Chances = field(default_factory=dict)
 
     @classmethod
     def of(cls, subject: str, results: Mapping[str, Any] | None) -> RunGaps:
-        coverage = results_of(results).claims.get(COVERAGE)
+        checked = results_of(results)
+        coverage = checked.claims.get(COVERAGE)
         shortfalls = () if coverage is None else coverage.findings
         failed = {one.data["fault"]: one.message.partition("\n")[0] for one in shortfalls if "fault" in one.data}
         planned = (results or {}).get("run", {}).get("faults")
+        gaps = cls(subject, below_floor(checked), caveats(checked), chances=checked.chances)
         if planned is None:  # a simulation, whose faults cannot fail
-            return cls(subject, below_floor(results), caveats(results))
-        return cls(subject, below_floor(results), caveats(results), failed, frozenset(planned).difference(failed))
+            return gaps
+        return replace(gaps, failed_faults=failed, injected=frozenset(planned).difference(failed))
 
     @property
     def idle(self) -> bool:
@@ -57,10 +62,16 @@ class Gaps:
     #: By lock and kind of fault.
     _failed_faults: dict[tuple[str, str], str] = field(default_factory=dict)
     _injected: set[tuple[str, str]] = field(default_factory=set)
+    #: By lock: the sum of its runs' chances, and the latest reason why a run's own were too few.
+    _chances: dict[str, Chances] = field(default_factory=dict)
+    _undecided: dict[str, str] = field(default_factory=dict)
 
     def add(self, run: RunGaps) -> None:
         self._failed_faults |= {(run.subject, kind): cause for kind, cause in run.failed_faults.items()}
         self._injected |= {(run.subject, kind) for kind in run.injected}
+        self._chances[run.subject] = total([self._chances.get(run.subject, {}), run.chances])
+        if verdicts.DEMAND in run.below_floor:
+            self._undecided[run.subject] = run.below_floor[verdicts.DEMAND]
         missed = self._always_missed.get(run.subject)
         if missed is None or "grants" in missed:
             self._always_missed[run.subject] = run.below_floor
@@ -74,7 +85,12 @@ class Gaps:
         for (subject, kind), cause in self._failed_faults.items():
             if (subject, kind) not in self._injected:
                 causes.append((subject, cause))
+        causes += [(subject, cause) for subject, cause in self._undecided.items() if undecided(self._chances[subject])]
         return [f"{subject}: {cause}" for subject, cause in dict.fromkeys(causes)]
+
+    @property
+    def chances(self) -> Chances:
+        return total(self._chances.values())
 
     def caveats(self) -> dict[str, int]:
         """Return an example of each kind of caveat with the number of runs that had it, the most frequent first."""

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 
 from checker import Promises
-from checker.chance_counts import FULL_CRASH, of_exclusion
+from checker.chance_counts import ANY, FULL_CRASH, ONE_HOLDER, of_exclusion
 from checker.chances import verdicts
 from checker.timeline import LoggedFault
 from fencepost.locktest.judging.attempt import Attempt
@@ -25,8 +25,10 @@ class Gaps:
         self._nodes = nodes
         self._totals = totals
         self._skips: defaultdict[str, list[LoggedFault]] = defaultdict(list)
+        self._ended_after_full_crash = False
 
     def add(self, attempt: Attempt) -> None:
+        self._ended_after_full_crash |= FULL_CRASH in attempt.chances and attempt.evidence.timeline.final is None
         for fault in attempt.evidence.timeline.logged:
             if fault.skipped:
                 self._skips[fault.kind] = [*self._skips[fault.kind], fault][-SKIPS_MAX:]
@@ -66,4 +68,15 @@ class Gaps:
                 f"too little load: {totals.calls} calls succeeded around {totals.faults.total()} faults, and a search"
                 f" needs {CALLS_PER_FAULT_MIN} for each; shorten the client's timeouts, or lower --jobs"
             )
-        return verdicts.incomplete(totals.chances, promises)
+        return self._unchallenged() or verdicts.incomplete(totals.chances, promises)
+
+    def _unchallenged(self) -> str | None:
+        """Return why the faults cannot have shown a second holder; None if they can, or if that is not checked."""
+        chances = self._totals.chances
+        if ANY not in chances or ONE_HOLDER not in chances[ANY].guarantees:
+            return None
+        if not of_exclusion(chances).calls:
+            return "no rival asked for a lock that was held across a fault; search for longer"
+        if self._ended_after_full_crash and self.owes_full_crash:
+            return "the search ended after a crash of all nodes, before a rival asked for a lock held across it"
+        return None

@@ -47,6 +47,8 @@ LATE = (
     "1 acquire k2 lease_ms=30000 wait_ms=0\n1 ok\n0 acquire k2 lease_ms=3000 wait_ms=1000\n@ {t+20}\n0 fail held\n"
     "1 release k2\n1 ok\n"
 )
+KEPT = "\n4 acquire k93 lease_ms=600000 wait_ms=0\n4 ok\n"
+CHALLENGED = f"5 acquire k93 {TERMS}\n5 fail held\n4 release k93\n4 ok\n"
 #: A fork is no operation of the history.
 FORK = 'nemesis fork {"step": "s2"}\n'
 CRASH = 'nemesis exit {"node": "n2", "says": "n2 exited with code 1"}\n'
@@ -96,7 +98,9 @@ def text_of(case, story):
                 yield nemesis(spec.fault, action="skipped", **said, inapplicable=story.inapplicable)
 
     lines.insert(1, nemesis("leader", node="n1", term=1) * clustered)
-    add(story.before, 5)
+    # A search passes only if a lock was held across its faults.
+    keeps = bool(faults) and case.name.startswith(("search.", "cluster.drawn"))
+    add(story.before + KEPT * keeps, 5)
     add("\n".join(events("inject", "injected")), story.failover_s)
     deposes = case.name.endswith(".leader") and not case.name.startswith("cluster.clock-")
     if clustered and deposes and story.unmet is None:
@@ -104,7 +108,7 @@ def text_of(case, story):
         add(f"{nemesis('leader', node='n2', term=2)}\n{served}", 1)
     add(story.during, story.during_s)
     add("\n".join(events("heal", "healed")), 15)
-    add(story.after, 3)
+    add(CHALLENGED * keeps + story.after, 3)
     ending = nemesis("phase", name="recovery"), nemesis("ready", seconds=0.1), nemesis("phase", name="final")
     add("\n".join([*ending, fine("k92"), nemesis("phase", name="end")]), 0)
     return "\n".join(lines)

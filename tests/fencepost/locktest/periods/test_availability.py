@@ -468,6 +468,12 @@ def test_a_pass_says_if_the_nodes_never_crashed_together(model, periods, code, i
     assert (result["exit_code"], FULL_CRASH in result["not_tested"]) == (code, is_listed)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("cut_off_s", "code"), [(4, 3), (8, 1)])
+def test_a_crash_of_all_nodes_counts_once_a_lock_held_across_it_is_challenged(cut_off_s, code, tmp_path):
+    assert fuzz(KeepsLocksInMemory, tmp_path / "store", 2, 1, cut_off=(".2", cut_off_s))[0]["exit_code"] == code
+
+
 class SlowToConnectLater(Model):
     async def acquire(self, *arguments, **named):
         if self.term > 1:
