@@ -22,6 +22,7 @@ from itertools import chain, zip_longest
 from pathlib import Path
 
 from checker.faults.affected_clients import CLIENT
+from cluster.libraries.runtime import line_trace
 from cluster.places.processes import log_limits
 from fencepost.report import log_lines, timed_log
 from fencepost.run_folder import RunFolder
@@ -46,6 +47,7 @@ _STACK_DUMP = b"(most recent call first):"
 _THREAD, _TRACEBACK = b"Exception in thread ", b"Traceback (most recent call last):"
 #: The frames of Java, Node.js, .NET and Ruby, which follow their exception, and those of a dump.
 _STACK_FRAME = re.compile(rb'\s+(at |from \S+:\d|\.\.\. \d+ more|File ")|Caused by: ')
+_PYTHON_FRAME = re.compile(r'File "(.+)", line (\d+),? in (.+)')
 _CONNECTION_ERROR = re.compile(
     r"connection ?(reset|refused|aborted|timed out)|broken ?pipe|no route to host|(network|host) is unreachable"
     r"|i/o timeout|\bE(CONNRESET|CONNREFUSED|PIPE|TIMEDOUT|HOSTUNREACH)\b"
@@ -186,7 +188,7 @@ def _read_kinds(source: str, file: Path, period: range, kinds: defaultdict[str, 
         firsts.setdefault(key, (time, text, frames))
         counts[key] += 1
     for key, (time, text, frames) in firsts.items():
-        entry = Entry(time, _readable(text), tuple(_readable(frame).strip() for frame in frames), counts[key])
+        entry = Entry(time, _readable(text), tuple(map(_frame, frames)), counts[key])
         if entry.text.startswith(log_limits.NOTICE):
             continue
         kind = kinds[log_lines.kind(entry.text)]
@@ -247,10 +249,17 @@ def _folded(kind: _Kind) -> Line:
 
 
 def _is_grave(line: Line) -> bool:
-    if line.source.startswith(CLIENT):
-        return True
-    is_warning = bool(line.entry.trace) or log_lines.gravity(line.entry.text) > 0
+    is_warning = line.source.startswith(CLIENT) or bool(line.entry.trace) or log_lines.gravity(line.entry.text) > 0
     return is_warning and not _CONNECTION_ERROR.search(line.entry.text)
+
+
+def _frame(line: bytes) -> str:
+    """Return a stack frame. One of Python is shortened to the form of `Where`."""
+    text = _readable(line).strip()
+    if (found := _PYTHON_FRAME.match(text)) is None:
+        return text
+    file = Path(line_trace.INSTALLED.sub("", found[1]))
+    return f"{file.name if file.is_absolute() else file}:{found[2]} in {found[3]}"
 
 
 def _readable(line: bytes) -> str:

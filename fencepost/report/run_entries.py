@@ -18,7 +18,6 @@ from fencepost.diagnosis.client_traces import Traces
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.descriptions import Conclusions, Recorded, describe
-from fencepost.report.phrases import when as when
 
 
 class LibraryRun:

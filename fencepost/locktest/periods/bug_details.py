@@ -20,7 +20,7 @@ from fencepost.locktest.periods.reduction import Kinds, Reduction, listed
 from fencepost.locktest.periods.searcher import Searcher
 from fencepost.locktest.results import bug_entries
 from fencepost.locktest.results.result import Failure, LockTestResult
-from fencepost.report import run_entries
+from fencepost.report import phrases
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.writer import dump_repro
@@ -63,7 +63,7 @@ def _in_context(failure: Failure, attempt: Attempt) -> Failure:
     cluster = Cluster.at(finding, attempt.evidence.history, None)
     if not cluster.timeline.faults:
         return failure
-    return replace(failure, title=f"under load, {run_entries.when(finding, cluster)}")
+    return replace(failure, title=f"under load, {phrases.when(finding, cluster)}")
 
 
 def _replay(scenario: Scenario, claim: str, kinds: Kinds, usual_s: float) -> Scenario:
