@@ -62,7 +62,7 @@ class Example:
         entry = next(own, None) or next(traced, None) or bug_report.entry_of(recorded)
         self._entry = replace(entry, id=violation.signature.id)
         self._told = explanation.of_entry(entry, recorded)
-        nodes = len({event.node for event in events if event.node is not None})
+        nodes = recorded.cluster.size
         faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
         self._size = Size(nodes, faults, len(self._told.cited))
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
@@ -170,18 +170,7 @@ def _plots(view: HistoryView, points: plot_data.Points, found_faults: Sequence[p
         "points": {"columns": points.columns, "names": points.names, "periods": points.periods},
         "rates": plot_data.rates(calls, end),
         "faults": [
-            {
-                "id": fault.id,
-                "kind": fault.kind,
-                "start": fault.start / 1e6,
-                "end": end / 1e6 if fault.healed is None else fault.healed / 1e6,
-                "healed": fault.healed is not None,
-                "targets": fault.targets,
-                "shape": fault.shape,
-                "detail": fault.detail,
-                "evidence": fault.evidence,
-                "state": fault.state,
-            }
+            asdict(fault) | {"start": fault.start / 1e6, "end": (end if fault.healed is None else fault.healed) / 1e6}
             for fault in found_faults
         ],
         "leaders": [

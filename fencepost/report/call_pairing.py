@@ -6,7 +6,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
-from checker.error_reasons import Reason
 from checker.history import Event
 from checker.operations import Operation, readable_operations
 from checker.timeline import Timeline
@@ -32,15 +31,6 @@ class Call:
     client: int
     completion: Event | None
     ending: Ending
-    reason: Reason | None
-
-    def asked(self, name: str) -> int | None:
-        """Return an integer field of the invocation, or None."""
-        return _number(self.invoke, name)
-
-    def answered(self, name: str) -> int | None:
-        """Return an integer field of the completion, or None."""
-        return None if self.completion is None else _number(self.completion, name)
 
 
 def pair(events: Sequence[Event]) -> list[Call]:
@@ -55,12 +45,6 @@ def calls_of(operations: Iterable[Operation], timeline: Timeline) -> list[Call]:
             timeline.client(one.process),
             one.completion,
             Ending.OPEN if one.completion is None else _ENDINGS[one.outcome],
-            one.reason,
         )
         for one in operations
     ]
-
-
-def _number(event: Event, name: str) -> int | None:
-    value = (event.value or {}).get(name)
-    return value if isinstance(value, int) and not isinstance(value, bool) else None

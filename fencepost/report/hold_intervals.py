@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from checker.check import exemptions_of
 from checker.lock import overlaps
-from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant, reentries
+from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant
 from checker.lock.sharing_policies import Permits, ReadersAndWriters
 from checker.lock.token_order_exclusion import Hold, Overlap, Undecided
 from checker.lock.tokenless_exclusion import in_any_order
@@ -23,9 +22,8 @@ class Grant:
     """One client's hold on a lock. Times are in ns since the run began; `index` is the acquire's history index.
 
     The client got the grant at `start`, certainly held it until `in_force_until`, and may have relied on it until
-    `believed`. `end` is `in_force_until` clipped for drawing. `released` is the outcome of the grant's last release.
-    `token` is a fencing token if `fenced` is true, and otherwise just an identifier. `red` marks a grant that is part
-    of a violation. `renewals` are the calls that tried to renew it.
+    `believed`. `end` is `in_force_until` clipped for drawing.
+    `token` is a fencing token if `fenced` is true, and otherwise just an identifier. `renewals` tried to renew it.
     """
 
     key: str
@@ -38,10 +36,7 @@ class Grant:
     lease: int | None
     end: int
     believed: int
-    released: str
     in_force_until: int
-    red: bool = False
-    row: int = 0
     fenced: bool = True
     renewals: Sequence[Operation] = ()
 
@@ -65,10 +60,8 @@ def _grants_of_key(
 ) -> Iterator[Grant]:
     holds, calls = by_time(operations, terms), calls_by_grant(operations, ("release", "renew"))
     clashes = _clashes(operations, holds, terms, promises)
-    red = {hold.grant for clash in clashes for hold in (clash.first, clash.second, *clash.beside)}
     # A waiter's lease starts late, so a clash can prove a longer hold than its own calls do.
     proven = {clash.first.grant: clash.until for clash in clashes}
-    repeated = set() if promises.several or promises.tokens == "none" else _repeated_tokens(operations, holds)
     for hold in holds:
         acquire = operations[hold.grant]
         own = [one for one in calls[acquire.index] if one.f == "release"]
@@ -86,9 +79,7 @@ def _grants_of_key(
             lease=None if terms.endless else acquire.lease_ns,
             end=drawn,
             believed=min(end, max(drawn, latest, *(release.invoke.time for release in own))),
-            released=": ".join(filter(None, (own[-1].outcome, own[-1].error))) if own else "",
             in_force_until=min(until, end) if terms.endless else until,
-            red=hold.grant in red or acquire.token in repeated,
             fenced=acquire.token is not None,
             renewals=tuple(one for one in calls[acquire.index] if one.f == "renew"),
         )
@@ -102,12 +93,6 @@ def _clashes(
     else:
         found = overlaps.find_overlaps(operations, terms, ordered=promises.tokens != "none", prefilter=True)
     return [] if isinstance(found, Undecided) else found
-
-
-def _repeated_tokens(operations: Sequence[Operation], holds: Iterable[Hold]) -> set[int]:
-    nested = reentries(operations)
-    counts = Counter(one.token for hold in holds if (one := operations[hold.grant]).index not in nested)
-    return {token for token, count in counts.items() if token is not None and count > 1}
 
 
 def _number(acquire: Operation) -> int:

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from checker.faults.traits import Topology, traits
 from checker.history import History
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault, Finding
 from fencepost.diagnosis.clusters import wording
-from fencepost.diagnosis.clusters.cluster import Cluster, restarts
+from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.first_violations import shown_s
 from fencepost.report.history_view import HistoryView
-from fencepost.report.leaders import leaders
+from fencepost.report.leaders import leaders, while_up
 
 
 class NodeEvent(NamedTuple):
@@ -32,11 +31,13 @@ class NodeLanes:
         )
         eventful = cluster.size > 1 and (cluster.faults or cluster.timeline.leaders)
         self.names = sorted(cluster.nodes) if eventful else []
-        self._reigns = leaders(view.timeline, view.end + 1)
+        self._reigns = [(one.node, while_up(one, view.timeline)) for one in leaders(view.timeline, view.end + 1)]
         self._calls = {call.index: call for call in view.operations}
         cited = [self._calls[call.index] for call in finding.operations if call.index in self._calls]
         self._onsets = {fault.id: cluster.onset_ns(fault, cited) for fault in cluster.faults}
-        self._hit = [(fault, self._lanes(fault)) for fault in cluster.faults]
+        self._hit = [
+            (fault, tuple(map(self.names.index, hit_by(fault, cluster, self.names)))) for fault in cluster.faults
+        ]
 
     def events(self) -> Iterator[NodeEvent]:
         for fault, lanes in self._hit:
@@ -53,8 +54,8 @@ class NodeLanes:
 
     def leading(self, time: int) -> tuple[int, ...]:
         """Return the lanes of the nodes that were last seen to lead, unless they have been down since."""
-        current = (reign for reign in self._reigns if reign.time <= time < reign.end)
-        return tuple(self.names.index(one.node) for one in current if not self._was_down(one.node, one.time, time))
+        current = (node for node, parts in self._reigns if any(start <= time < end for start, end in parts))
+        return tuple(map(self.names.index, current))
 
     def server(self, index: int) -> tuple[int, ...]:
         """Return the lane of the node that decided the call at a history index, if the run shows it."""
@@ -66,19 +67,14 @@ class NodeLanes:
             return ()
         return (self.names.index(node),) if node in self.names else ()
 
-    def _was_down(self, node: str, since: int, until: int) -> bool:
-        """Return whether a node is paused at `until`, or has lost its memory between the two times."""
-        faults = [fault for fault, _ in self._hit if since < self._onsets[fault.id] <= until and node in fault.targets]
-        lasting = (fault for fault in faults if restarts(fault) or self._is_active(fault, until))
-        return any(traits(fault.kind).topology is Topology.DOWN for fault in lasting)
-
-    def _lanes(self, fault: Fault) -> tuple[int, ...]:
-        """Return the lanes of a fault's targets. Of a partition, those are the nodes that it leaves no majority."""
-        alone = [node for node in self.names if fault.cuts and self.cluster.lacks_majority(node, [fault])]
-        return tuple(lane for lane, node in enumerate(self.names) if node in (alone or fault.targets))
-
     def _is_active(self, fault: Fault, time: int) -> bool:
         return self._onsets[fault.id] <= time and (fault.healing_s is None or time < _ns(fault.healing_s))
+
+
+def hit_by(fault: Fault, cluster: Cluster, lanes: Iterable[str]) -> list[str]:
+    """Return those of the lanes that a fault hit. A partition hits the nodes that it leaves no majority, if any."""
+    alone = [node for node in cluster.nodes if fault.cuts and cluster.lacks_majority(node, [fault])]
+    return sorted(set(lanes).intersection(alone or fault.targets))
 
 
 def _ns(seconds: float) -> int:

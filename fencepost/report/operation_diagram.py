@@ -1,13 +1,8 @@
-"""Draws a finding as a sequence diagram of its operations, the surrounding faults and the leaders.
-
-`diagram_lines` selects the lines, and `mermaid` renders them.
-"""
+"""Draws a finding as a Mermaid sequence diagram of its operations, the surrounding faults and the leaders."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Literal
 
 from msgspec import structs
 
@@ -20,23 +15,10 @@ from fencepost.report.call_pairing import pair
 LINES_MAX = 60
 
 
-@dataclass(frozen=True, slots=True)
-class Line:
-    """One line of the diagram: a message, or a note over `source` if `target` is None.
+def mermaid(events: Sequence[Event], finding: Finding) -> str:
+    """Return the sequence diagram of a finding.
 
-    A `lost` message has no reply or an unknown outcome.
-    """
-
-    kind: Literal["call", "answer", "lost", "note"]
-    source: str
-    target: str | None
-    text: str
-
-
-def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
-    """Return the lines of the sequence diagram for a finding.
-
-    They show the finding's operations, the acquires that got their tokens, and other calls on the key in between. Only
+    It shows the finding's operations, the acquires that got their tokens, and other calls on the key in between. Only
     the last `LINES_MAX` lines are kept.
     """
     cited = {operation.index: operation.token for operation in finding.operations}
@@ -46,7 +28,7 @@ def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
     first = min(cited, default=0)
     last = max((operation.end or operation.index for operation in finding.operations), default=len(events) - 1)
     last = max([last, *(call.completion.index for call in renewals if call.completion is not None)])
-    diagram: list[Line] = []
+    diagram: list[str] = []
     open_calls: dict[int | str, Event] = {}
     timeline = Timeline.of(events)
     notes = _notes(timeline)
@@ -54,7 +36,7 @@ def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
         if event.process == NEMESIS:
             if event.index in notes:
                 source, text = notes[event.index]
-                diagram.append(Line("note", source, None, f"{_time(event)} {text}"))
+                diagram.append(_line(f"Note over {source}", f"{_time(event)} {text}"))
         elif event.type == "invoke":
             client = timeline.client(event.process) if isinstance(event.process, int) else event.process
             open_calls[event.process] = structs.replace(event, process=client)
@@ -65,24 +47,14 @@ def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
                 diagram += _call(invoke, event, cited.get(invoke.index), marked=invoke.index in cited)
     for invoke in open_calls.values():
         if invoke.index in cited:
-            diagram.append(Line("lost", _client(invoke), _node(invoke), _words(invoke)))
+            diagram.append(_line(f"{_client(invoke)}--x{_node(invoke)}", _words(invoke)))
     if len(diagram) > LINES_MAX:
-        left_out = Line("note", NEMESIS, None, f"{len(diagram) - LINES_MAX} earlier lines left out")
+        left_out = _line(f"Note over {NEMESIS}", f"{len(diagram) - LINES_MAX} earlier lines left out")
         diagram = [left_out, *diagram[-LINES_MAX:]]
-    return diagram
+    return "\n".join(["sequenceDiagram", f"  participant {NEMESIS}", *diagram, ""])
 
 
-def mermaid(events: Sequence[Event], finding: Finding) -> str:
-    """Return the diagram in Mermaid syntax."""
-    arrows = {"call": "->>", "answer": "-->>", "lost": "--x"}
-    lines = ["sequenceDiagram", f"  participant {NEMESIS}"]
-    for line in diagram_lines(events, finding):
-        who = f"Note over {line.source}" if line.target is None else f"{line.source}{arrows[line.kind]}{line.target}"
-        lines.append(f"  {who}: {_clean(line.text)}")
-    return "\n".join(lines) + "\n"
-
-
-def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> list[Line]:
+def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> list[str]:
     """Return the request and reply arrows of one call.
 
     `settled` is the token that a call without a reply was granted, if the finding knows it.
@@ -95,10 +67,10 @@ def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> li
     elif invoke.f == "acquire" and (granted := settled if token is None else token) is not None:
         answer += f", token {granted}"
     lines = [
-        Line("call", client, node, f"{_time(invoke)} {_words(invoke)}"),
-        Line("lost" if end.type == "info" else "answer", node, client, f"{_time(end)} {answer}"),
+        _line(f"{client}->>{node}", f"{_time(invoke)} {_words(invoke)}"),
+        _line(f"{node}{'--x' if end.type == 'info' else '-->>'}{client}", f"{_time(end)} {answer}"),
     ]
-    return [*lines, Line("note", client, None, "part of the finding")] if marked else lines
+    return [*lines, _line(f"Note over {client}", "part of the finding")] if marked else lines
 
 
 def _notes(timeline: Timeline) -> dict[int, tuple[str, str]]:
@@ -128,6 +100,6 @@ def _time(event: Event) -> str:
     return f"{event.time / 1e9:.3f} s"
 
 
-def _clean(text: str) -> str:
-    """Replace the characters that would end a Mermaid message."""
-    return text.replace(";", ",").replace("#", " ").replace("\n", " ")
+def _line(who: str, text: str) -> str:
+    """Return a message or a note, without the characters that would end it."""
+    return f"  {who}: " + text.replace(";", ",").replace("#", " ").replace("\n", " ")

@@ -14,22 +14,21 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from checker.faults.traits import Topology, traits
 from checker.history import Event, History
 from checker.operations import LOST, Operation
 from checker.timeline import NANOSECONDS
-from checker.verdict import Fault
 from cluster.wire.log import Record
 from fencepost import vocabulary
 from fencepost.diagnosis.clusters import wording
-from fencepost.diagnosis.clusters.cluster import Cluster, restarts
+from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.incident import is_failure
 from fencepost.diagnosis.facts import call_words
 from fencepost.diagnosis.facts.requests import Requests
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.history_view import HistoryView
 from fencepost.report.hold_intervals import Grant
-from fencepost.report.leaders import leaders
+from fencepost.report.leaders import leaders, while_up
+from fencepost.report.node_lanes import hit_by
 from nemesis.faults.clients import client_name
 from nemesis.kinds import MESSAGE_FAULTS
 
@@ -120,6 +119,7 @@ class _Scene:
         history = History(view.events, view.operations, {})
         self._cluster = Cluster(history, view.options.promises, self._end / NANOSECONDS)
         self._clients = self._chosen_clients()
+        self._names = [*self._cluster.nodes, *map(client_name, self._clients)]
         self._names_keys = len(self.wrong) < 2 and len({call.key for call in self._calls.values()}) > 1
 
     def picture(self) -> Picture:
@@ -163,44 +163,28 @@ class _Scene:
 
     def _faults(self) -> Iterator[Mark]:
         cluster = self._cluster
-        numbered = [call for call in self._calls.values() if call.index in self.numbers]
         for fault in cluster.timeline.faults:
             step = self.numbers.get(fault.start)
             end = self._view.end if fault.healing_s is None else round(fault.healing_s * NANOSECONDS)
             is_active = fault.took_effect and self._overlaps(round(fault.start_s * NANOSECONDS), end)
             if step is None and (fault.kind in MESSAGE_FAULTS or not is_active):
                 continue
-            start = min(end, cluster.onset_ns(fault, numbered))
-            for place, lane in enumerate(self._hit_by(fault) or [OTHER_EVENTS] * bool(step)):
+            start = min(end, round(fault.start_s * NANOSECONDS) if step is None else self._times[step - 1])
+            for place, lane in enumerate(hit_by(fault, cluster, self._names) or [OTHER_EVENTS] * bool(step)):
                 is_first = step is not None and place == 0
                 text = wording.happening(fault, cluster) if is_first else fault.kind
                 yield Mark(Kind.FAULT, lane, start, end, fault.start, _short(text), step if is_first else None)
 
-    def _hit_by(self, fault: Fault) -> list[str]:
-        """Return the lanes of a fault's targets. Of a partition, those are the nodes that it leaves no majority."""
-        cluster = self._cluster
-        alone = [node for node in cluster.nodes if fault.cuts and cluster.lacks_majority(node, [fault])]
-        lanes = {*cluster.nodes, *map(client_name, self._clients)}
-        return sorted(lanes.intersection(alone or fault.targets))
-
     def _leaders(self) -> Iterator[Mark]:
-        """Yield each node's time as the leader. It ends when the node goes down, and resumes only after a pause."""
+        """Yield each node's time as the leader. `Seen` may date an election before the poll that noticed it."""
         timeline = self._view.timeline
-        reigns = zip(timeline.leaders, leaders(timeline, self._view.end), strict=True)
+        times = {index: min(self._time(index), self._times[step - 1]) for index, step in self.numbers.items()}
+        reigns = zip(timeline.leaders, leaders(timeline, self._view.end, times), strict=True)
         for seen, reign in reigns if self._cluster.size > 1 else ():
-            step, parts = self.numbers.get(seen.index), [(reign.time, reign.end)]
-            if step is None and not self._overlaps(reign.time, reign.end):
-                continue
-            for fault in self._cluster.faults:
-                is_down = restarts(fault) or traits(fault.kind).topology is Topology.DOWN
-                if is_down and fault.took_effect and seen.node in fault.targets and seen.index < fault.start:
-                    down = _ns(fault.start_s)
-                    up = reign.end if restarts(fault) or fault.healing_s is None else _ns(fault.healing_s)
-                    before = [(start, min(end, down)) for start, end in parts if start <= down]
-                    parts = before + [(max(start, up), end) for start, end in parts if up < end]
-            text = "claims to lead" if self._cluster.may_be_stale(seen) else f"leader{seen.in_term}"
-            for place, (start, end) in enumerate(parts):
-                yield Mark(Kind.LEADER, seen.node, start, end, seen.index, text, None if place else step)
+            if (step := self.numbers.get(seen.index)) or self._overlaps(reign.time, reign.end):
+                text = "claims to lead" if self._cluster.may_be_stale(seen) else f"leader{seen.in_term}"
+                for place, (start, end) in enumerate(while_up(reign, timeline)):
+                    yield Mark(Kind.LEADER, seen.node, start, end, seen.index, text, None if place else step)
 
     def _holds(self) -> Iterator[Mark]:
         """Yield the holds on the locks of the violation. An outage, with its many failed calls, is about no lock."""
@@ -284,9 +268,8 @@ class _Scene:
 
     def _lane_of_event(self, event: Event) -> str:
         value = event.value or {}
-        lanes = [*self._cluster.nodes, *map(client_name, self._clients)]
         subjects = (value.get("client"), event.process, value.get("node"), event.node)
-        return next((str(subject) for subject in subjects if subject in lanes), OTHER_EVENTS)
+        return next((str(subject) for subject in subjects if subject in self._names), OTHER_EVENTS)
 
 
 def _decisive(sent: Sequence[Record], notable: Sequence[Record]) -> list[Record]:
@@ -313,7 +296,3 @@ def _held(grant: Grant, clock_error: float) -> Iterator[tuple[int, int, bool]]:
 
 def _short(text: str) -> str:
     return textwrap.shorten(text, LABEL_CHARACTERS_MAX, placeholder=" …")
-
-
-def _ns(seconds: float) -> int:
-    return round(seconds * NANOSECONDS)

@@ -9,12 +9,10 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from checker import verdict
 from checker.operations import LOST, Operation
 from checker.timeline import Timeline
 from fencepost.diagnosis.clusters.incident import is_failure
 from fencepost.diagnosis.facts import call_words
-from fencepost.report import isolation
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.history_view import HistoryView
 
@@ -141,36 +139,20 @@ class Fault:
     detail: str
     evidence: str
     state: str
-    #: Which node explicit cuts have cut off, in words; None if the shape or the targets say it.
-    cut_off: str | None = None
-
-    def covers(self, time: int) -> bool:
-        """Return whether the fault was active at `time`, in ns."""
-        return self.start <= time and (self.healed is None or time <= self.healed)
 
 
 def faults(timeline: Timeline) -> list[Fault]:
     """Return the faults in order of their start."""
-    found, partitions = [], {one.id: one for one in timeline.faults if one.kind == "partition"}
+    found = []
     for one in timeline.logged:
         detail = dict(timeline.details.get(one.id, {}))
         shape = str(detail.pop("shape", None) or "")
         evidence = "; then: ".join(filter(None, (one.evidence, one.healing_evidence)))
         state = "took effect" if one.injected else "skipped" if one.skipped else "not confirmed"
         targets = ", ".join(one.targets)
-        cut_off = _cut_off(partitions[one.id], timeline) if one.id in partitions else None
-        words = format_value(detail), evidence, state, cut_off
+        words = format_value(detail), evidence, state
         found.append(Fault(one.id, one.kind, one.start_ns, one.end_ns, targets, shape, *words))
     return found
-
-
-def _cut_off(partition: verdict.Fault, timeline: Timeline) -> str | None:
-    """Say which nodes a partition cut off, unless its targets say that."""
-    nodes = isolation.isolated(partition, timeline)
-    several = (
-        f"{' and '.join(nodes)} are cut off from the majority" if 1 < len(nodes) < len(partition.targets) else None
-    )
-    return verdict.describe_cuts(partition.cuts, partition.targets) or several
 
 
 def format_value(value: Any) -> str:

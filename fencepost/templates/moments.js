@@ -31,7 +31,7 @@ const viewers = (() => {
     if (all) return all;
     all = [];
     for (const fault of data.faults) if (fault.state !== "skipped")
-      all.push({ kind: "state", from: fault.start, to: fault.end, source: "fault", nodes: fault.targets.split(", ").map(spaced), text: `${fault.kind}${fault.targets && " of " + fault.targets}${fault.healed ? ", until " + precise(fault.end) : ""}${fault.state === "took effect" ? "" : ` (${fault.state})`}` });
+      all.push({ kind: "state", from: fault.start, to: fault.end, source: "fault", nodes: fault.targets.split(", ").map(spaced), text: `${fault.kind}${fault.targets && " of " + fault.targets}${fault.healed !== null ? ", until " + precise(fault.end) : ""}${fault.state === "took effect" ? "" : ` (${fault.state})`}` });
     for (const leader of data.leaders)
       all.push({ kind: "state", from: leader.time, to: leader.time, source: leader.node, text: `is seen to lead${leader.term === null ? "" : ", term " + leader.term}` });
     const clients = names.process.map((client) => `client ${client}`), nodes = names.node.map((node) => [node]);

@@ -50,7 +50,7 @@ def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
         fencepost("explain", cwd=tmp_path).stdout,
         *((one / "report.html").read_text() for one in (run, run.parents[1])),
     ):
-        assert "DEL arrives late" in text
+        assert "DEL (delayed until" in text
     assert "redis.delete(key)" in (run.parents[1] / "report.html").read_text()  # from the manual
     assert f"such as store/latest/{failure['folder']}" in fencepost("check", "store/latest", cwd=tmp_path).stderr
     (tmp_path / "mine.py").unlink()

@@ -118,11 +118,11 @@ def test_the_diagram_notes_faults_and_leaders_in_order():
     script.nemesis(4, "leader", node="n2", term=2)
     for at, action in enumerate(("heal", "healed"), 5):
         script.nemesis(at, "kill", fault="a", action=action, targets=["n1"])
-    lines = operation_diagram.diagram_lines(script.events(), checker.Finding("fencing", checker.Verdict.INVALID, ""))
-    assert [(line.source, line.text) for line in lines] == [
-        ("nemesis", "0.002 s kill of n1 injected"),
-        ("n2", "0.004 s leads, term 2"),
-        ("nemesis", "0.006 s kill of n1 healed"),
+    drawn = operation_diagram.mermaid(script.events(), checker.Finding("fencing", checker.Verdict.INVALID, ""))
+    assert drawn.splitlines()[2:] == [
+        "  Note over nemesis: 0.002 s kill of n1 injected",
+        "  Note over n2: 0.004 s leads, term 2",
+        "  Note over nemesis: 0.006 s kill of n1 healed",
     ]
 
 

@@ -78,15 +78,6 @@ def test_a_page_tells_its_violation_once_and_has_one_picture() -> None:
     assert (Page(calm).data["wrong"], '<svg class="lanes"' in calm) == ([], False)
 
 
-def test_a_token_that_was_granted_twice_marks_both_grants() -> None:
-    script = Script()
-    for process, at in ((0, 10.0), (1, 500.0)):
-        script.call(at, 5, process, "acquire", {"lease_ms": 100}, "ok", {"token": 1}, key="a")
-        script.call(at + 20, 5, process, "release", {"token": 1}, "ok", key="a")
-    view = HistoryView.of(script.events(), Options())
-    assert [(grant.client, grant.red, grant.end) for grant in view.grants] == [(0, True, 30 * MS), (1, True, 520 * MS)]
-
-
 def test_a_bar_ends_with_the_lease_and_shows_what_was_believed_beyond() -> None:
     script = Script()
     script.call(10, 5, 0, "acquire", {"lease_ms": 100}, "ok", {"token": 1}, key="a")
@@ -94,21 +85,19 @@ def test_a_bar_ends_with_the_lease_and_shows_what_was_believed_beyond() -> None:
     script.call(400, 5, 1, "acquire", {"lease_ms": 100}, "ok", {"token": 2}, key="a")
     first, second = HistoryView.of(script.events(), Options()).grants
     assert (first.start, first.end, first.believed) == (15 * MS, 110 * MS, 300 * MS)
-    assert first.released == "fail: not-held"
-    assert (second.in_force_until, second.released) == (500 * MS, "")
+    assert second.in_force_until == 500 * MS
 
 
 def test_a_release_that_surely_failed_leaves_a_grant_in_force() -> None:
-    def reds(type: Any, error: str | None) -> list[bool]:
+    def end_ms(type: Any, error: str | None) -> int:
         script = Script()
         script.call(10, 5, 0, "acquire", {"lease_ms": 1000}, "ok", {"token": 1}, key="a")
         script.call(50, 5, 0, "release", {"token": 1}, type, key="a", error=error)
         script.call(100, 5, 1, "acquire", {"lease_ms": 1000}, "ok", {"token": 2}, key="a")
-        return [grant.red for grant in HistoryView.of(script.events(), Options()).grants]
+        return HistoryView.of(script.events(), Options()).grants[0].end // MS
 
-    assert reds("fail", "no-leader") == [True, True]
-    assert reds("info", "timeout") == [False, False]
-    assert reds("ok", None) == [False, False]
+    assert end_ms("fail", "no-leader") > 100
+    assert end_ms("info", "timeout") == end_ms("ok", None) == 50
 
 
 def test_an_empty_history_makes_a_page() -> None:
@@ -246,14 +235,3 @@ def test_thinned_samples_of_clocks_keep_every_excursion() -> None:
     assert found.offsets_ms[found.times_ms.index(777_000.0)] == max(found.offsets_ms) == 900.0
     assert found.offsets_ms[found.times_ms.index(5_000_000.0)] == min(found.offsets_ms) == -40.0
     assert "samples are drawn" in page_of(script.events())
-
-
-def test_grants_whose_leases_nobody_told_are_not_red_for_being_kept() -> None:
-    script = Script()
-    for at, token in ((10, 1), (100, 2), (200, 3)):
-        script.call(at, 5, token, "acquire", {}, "ok", {"token": token}, key="a")
-    assert [grant.red for grant in HistoryView.of(script.events(), Options()).grants] == [
-        False,
-        False,
-        False,
-    ]

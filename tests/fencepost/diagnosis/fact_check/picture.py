@@ -5,6 +5,7 @@ import re
 from tests.fencepost.diagnosis.fact_check.run import (
     FAULTS,
     FUNCTIONS,
+    MONITOR_LAG_S,
     RESTARTS,
     ROUNDING_S,
     label,
@@ -42,6 +43,8 @@ def _numbers(marks, entry):
     numbered = [mark for mark in marks if mark["step"]]
     assert {mark["step"] for mark in numbered} == set(range(1, len(entry["steps"]) + 1)), "a missing number"
     for mark in numbered:
+        if mark["kind"] in ("leader", "fault", "event"):
+            assert abs(mark["start"] - entry["evidence"][mark["step"] - 1]["time"]) < 10**9 * ROUNDING_S, mark
         assert (
             mark["index"] in entry["evidence"][mark["step"] - 1]["requests" if mark["kind"] == "request" else "events"]
         )
@@ -113,7 +116,8 @@ def _fault(mark, start_s, end_s, run, _):
 def _leader(mark, start_s, end_s, run, _):
     seen = run.events[mark["index"]]
     assert (seen["f"], value(seen)["node"]) == ("leader", mark["lane"])
-    assert seconds(seen) - ROUNDING_S < start_s
+    # An election that an answer proves may be dated before the poll that noticed it.
+    assert seconds(seen) - (MONITOR_LAG_S if seconds(seen) > run.shown_s else ROUNDING_S) < start_s
     assert all(int(term) == value(seen)["term"] for term in re.findall(r"term (\d+)", mark["text"]))
     later = (one for one in run.of("leader") if seen["index"] < one["index"] and value(one).get("node"))
     successors = (one for one in later if value(one).get("term") != value(seen).get("term"))
