@@ -57,11 +57,11 @@ def in_order(calls: Iterable[Operation], end: int) -> list[Operation]:
 
 
 def since_last_answer(call: Operation, cluster: Cluster) -> list[Operation]:
-    """Return the failed calls of a call's client just before it, on any lock, and the last one that got an answer."""
-    client = cluster.timeline.client(call.process)
+    """Return the failed calls of a call's thread just before it, on any lock, and the last one that got an answer."""
+    caller = _caller(call, cluster)
     earlier = (one for one in reversed(cluster.history.operations) if position(one) < call.index)
     found = []
-    for one in (one for one in earlier if cluster.timeline.client(one.process) == client):
+    for one in (one for one in earlier if _caller(one, cluster) == caller):
         found.append(one)
         if not is_failure(one):
             break
@@ -72,15 +72,18 @@ def holders(call: Operation, listed: Sequence[Operation], cluster: Cluster) -> I
     """Yield the shared grants that had not been released when a call began, unless all of them are `listed`."""
     held: dict[Hashable, Operation] = {}
     for one in cluster.history.by_key[call.key]:
-        caller = cluster.timeline.client(one.process), thread_of(one)
         if is_grant(one) and is_shared(one) and one.end < call.index:
-            held[caller] = one
+            held[_caller(one, cluster)] = one
         elif one.f == "release" and one.index < call.index:
-            held.pop(caller, None)
+            held.pop(_caller(one, cluster), None)
     if len(held) > 1 and not set(invocations(held.values())) <= set(invocations(listed)):
         clients = sorted({cluster.timeline.client(one.process) for one in held.values()})
         text = f"{counted(len(clients), 'client')} acquired it in shared mode, and did not release it"
         yield Fact(call.invoke.time, f"{text}: {', '.join(map(str, clients))}", invocations(held.values()))
+
+
+def _caller(call: Operation, cluster: Cluster) -> Hashable:
+    return cluster.timeline.client(call.process), thread_of(call)
 
 
 def _may_have_acted(call: Operation) -> bool:

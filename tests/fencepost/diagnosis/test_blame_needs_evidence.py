@@ -126,7 +126,7 @@ def test_a_fault_has_its_size(folder):
 def test_the_failing_client_s_calls_on_other_locks_are_shown_from_its_last_answer(folder):
     failed = call(3, 1, "acquire", "info", "third")
     others = grant(1, 1, key="first"), grant(2, 1, key="second"), grant(3.5, 2, key="unrelated")
-    run = history(*others, failed, call(4, 5, "acquire", "info"))
+    run = history(*others, failed, call(3.7, 1, "acquire thread=2", "info", "unrelated"), call(4, 5, "acquire", "info"))
     finding = replace(citing("asserted", run.operations[-1]), message="the step last expects granted")
     view = HistoryView.of(run.events, Options(promises=PINNED))
     entry = run_entries.entry_of(Recorded(finding, view, (), folder))
