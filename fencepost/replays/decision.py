@@ -6,7 +6,7 @@
 4. If it is not known which node had which role, runs take turns with the assignments, and each must have had its turn.
 5. A number of runs that the user gives replaces rule 3, and rule 4 if it is too small for that.
 6. Clean runs prove nothing if the replay has never failed, or if they ran on the very code that showed the bug.
-7. Nor do they if the lock promises less than when it failed. The bug is then no longer checked.
+7. Nor do they if the story was edited, or the lock promises less than when it failed: the bug is no longer checked.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from fencepost.scenario.reproduces import Reproduces
 #: The most clean runs of one replay. A rarer bug needs a better scenario, or several suite runs.
 RUNS_MAX = 100
 NEVER_FAILED = "this replay has never shown the bug"
+EDITED = "the replay's file was edited after it failed"
 TIME_UP = "it would not have ended in time"
 SAME_CODE = "this code has shown the bug"
 

@@ -16,7 +16,16 @@ from checker.history import Event
 from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
 from fencepost.replays import assignments, promise_changes, reports
-from fencepost.replays.decision import NEVER_FAILED, SAME_CODE, TIME_UP, Replay, is_search, varies, varies_by_seed
+from fencepost.replays.decision import (
+    EDITED,
+    NEVER_FAILED,
+    SAME_CODE,
+    TIME_UP,
+    Replay,
+    is_search,
+    varies,
+    varies_by_seed,
+)
 from fencepost.replays.terminal import Display
 from fencepost.replays.trial import Shown, Trial, judge
 from fencepost.replays.workers import Workers
@@ -128,6 +137,8 @@ def _with_run(state: Replay, scenario: Scenario, outcome: Outcome, situation: in
 def _given_up(bug: Reproduces | None, outcome: Outcome) -> str:
     if bug is None:
         return ""
+    if bug.is_edited:
+        return EDITED
     has_faults = bool(outcome.scenario.nemesis) or outcome.scenario.test is not None
     now = promise_changes.recorded(outcome.folder)
     return promise_changes.given_up(bug.promises, now, bug.checks, has_faults=has_faults)

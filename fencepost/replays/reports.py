@@ -28,6 +28,8 @@ def wanted(scenario: Scenario, entry: BugEntry | None = None) -> Reproduces | No
     A run may show several bugs, and has one file. `entry` says which of them is meant.
     """
     bug = _wanted(scenario, entry)
+    if bug is not None and scenario.reproduces is not None:
+        bug = replace(bug, is_edited=scenario.reproduces.is_edited)
     if bug is None or (report := directory_of(scenario)) is None or bug.promises:
         return bug
     return replace(bug, promises=promise_changes.recorded(report))

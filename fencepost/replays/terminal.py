@@ -11,7 +11,7 @@ from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.evidence import Risk
 from fencepost.replays import reports
-from fencepost.replays.decision import NEVER_FAILED, RUNS_MAX, Replay, Result
+from fencepost.replays.decision import EDITED, NEVER_FAILED, RUNS_MAX, Replay, Result
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report import bug_entry
 from fencepost.runs.results import essentials, tables
@@ -61,6 +61,8 @@ class Display:
             bug_entry.show(_evidence(replay), self.console)
         if replay.doubt == NEVER_FAILED and not replay.seen:
             self.say("If it fails on the code with the bug, record that in its file, as `reproduces: {seen: 1 of 1}`")
+        if replay.withdrawn == EDITED:
+            self.say("If it still fails on the code with the bug, use the repro.yaml of that run")
         if replay.bug is not None or replay.conclusion:
             self.say(replay.describe())
         elif (replay.times or 1) > 1:

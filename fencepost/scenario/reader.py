@@ -422,7 +422,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         checks=fields.get("checks", _claims, _default_claims(workload, defaults.checks)),
         coverage=fields.get("coverage", _coverage, {}),
         expect=fields.get("expect", _expectation, Expectation()),
-        reproduces=fields.get("reproduces", reproduces.read, None),
+        reproduces=fields.get("reproduces", lambda item: reproduces.read(item, root), None),
         path=path,
         test=test,
         fail_on_log=fields.get("fail_on_log", value_parsers.log_patterns, ()),

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
+
+import yaml
 
 from checker.claims.catalog import CATALOG
 from fencepost.scenario.syntax import value_parsers
@@ -13,6 +17,10 @@ from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one
 from nemesis.kinds import KINDS
 
 FIELDS = ("bug", "checks", "seen", "needs", "not_with", "step")
+#: The field with a digest of the story that failed. Only a `repro.yaml` has it.
+DIGEST = "digest"
+#: The fields of a scenario file that decide whether it can show a bug.
+_STORY = ("nodes", "roles", "repeat", "time_limit", "assumptions", "workload", "nemesis")
 NOT_TRIED = "not tried"
 _A_RATE = f"the runs that failed, such as `9 of 10`, or `{NOT_TRIED}`"
 
@@ -33,6 +41,8 @@ class Reproduces:
     step: str = ""
     #: The lock's promises when it failed, if the report has them. They are not part of the file.
     promises: Mapping[str, Any] = field(default_factory=dict, compare=False)
+    #: Whether the file's story is not the one that failed.
+    is_edited: bool = field(default=False, compare=False)
 
     def with_rate(self, seen: int, runs: int) -> Reproduces:
         return replace(self, seen=seen, runs=runs)
@@ -43,8 +53,22 @@ class Reproduces:
         return {name: value for name, value in zip(FIELDS, values, strict=True) if value}
 
 
-def read(item: Item) -> Reproduces:
-    fields = item.fields(FIELDS)
+def digest(scenario: yaml.Node) -> str:
+    """Return a digest of a scenario file's story. It is that of the YAML, so later releases compute the same."""
+
+    def plain(node: yaml.Node) -> Any:
+        if isinstance(node, yaml.MappingNode):
+            return {str(name.value): plain(value) for name, value in node.value}
+        return [plain(item) for item in node.value] if isinstance(node, yaml.SequenceNode) else node.value
+
+    fields = plain(scenario)
+    story = json.dumps([fields.get(name) for name in _STORY], sort_keys=True)
+    return "d" + hashlib.sha256(story.encode()).hexdigest()[:7]
+
+
+def read(item: Item, scenario: Item) -> Reproduces:
+    fields = item.fields((*FIELDS, DIGEST))
+    failed = fields.get(DIGEST, value_parsers.text("the digest of the story that failed"), "")
     seen, runs = fields.get("seen", _rate, (0, 0))
     return Reproduces(
         fields.get("checks", lambda names: names.each("checks", one_of(tuple(CATALOG))), ()),
@@ -54,6 +78,7 @@ def read(item: Item) -> Reproduces:
         fields.get("needs", _faults, ()),
         fields.get("not_with", _faults, ()),
         fields.get("step", value_parsers.text("the ID of a step"), ""),
+        is_edited=bool(failed) and failed != digest(scenario.node),
     )
 
 

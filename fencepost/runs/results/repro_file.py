@@ -6,10 +6,14 @@ import logging
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import cast
+
+import yaml
 
 from checker.claims.catalog import CATALOG
 from checker.history import Event
 from cluster import places
+from cluster.redaction import mask
 from fencepost.atomic_files import write_text
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
@@ -18,7 +22,7 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario, ScenarioError, override
 from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.by_role import by_role
-from fencepost.scenario.reproduces import Reproduces
+from fencepost.scenario.reproduces import DIGEST, Reproduces, digest
 from fencepost.scenario.writer import dump_repro, to_yaml
 
 logger = logging.getLogger(__name__)
@@ -27,7 +31,16 @@ logger = logging.getLogger(__name__)
 def write(path: Path, scenario: Scenario, title: str = "") -> None:
     """Write a scenario in its short and portable form. Raises OSError."""
     comment = "".join(f"# {line}\n" for line in title.splitlines())
-    write_text(path, comment + dump_brief(scenario))
+    story = comment + dump_brief(replace(scenario, reproduces=None))
+    if (bug := scenario.reproduces) is None:
+        write_text(path, story)
+        return
+    fields = bug.to_dict()
+    if bug.is_edited:
+        fields[DIGEST] = "edited"
+    elif scenario.test is None and mask(story, runnable=True) == story:  # masking a secret rewrites the file
+        fields[DIGEST] = digest(cast(yaml.Node, yaml.compose(story)))
+    write_text(path, story + to_yaml({"reproduces": fields}))
 
 
 def bug_of(entry: BugEntry) -> Reproduces:
@@ -42,6 +55,8 @@ def describe_run(outcome: Outcome, scenario: Scenario, events: Sequence[Event]) 
     known = outcome.scenario.reproduces
     if known is not None and (not entries or any(is_about(known, entry) for entry in entries)):
         scenario = replace(outcome.scenario, version=scenario.version)  # its rate is that of the file as it is
+        if known.is_edited and entries:  # now it has failed itself
+            scenario = replace(scenario, reproduces=replace(known.with_rate(0, 0), is_edited=False))
     elif entries:
         scenario = replace(scenario, reproduces=bug_of(entries[0]))
     write(outcome.folder.repro, scenario)

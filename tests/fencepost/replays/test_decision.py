@@ -14,6 +14,7 @@ from fencepost.diagnosis import first_violations
 from fencepost.replays import driver
 from fencepost.replays.workers import Workers
 from fencepost.report import bug_entry
+from fencepost.runs.results import repro_file
 from fencepost.scenario import fault_plan, load
 from tests.fencepost.replays import outcomes
 from tests.fencepost.replays.outcomes import CRASHED, DOUBTED, EXEMPTED, LOST, MISSED, PASSED, STUCK
@@ -190,3 +191,15 @@ def test_no_run_starts_that_would_end_too_late(story, tmp_path, monkeypatch):
     monkeypatch.setattr(driver, "time", SimpleNamespace(monotonic=lambda: 40 * len(limits)))
     replay = replays.replay(story, story.reproduces, tmp_path, run=run, until=100, deadline=200)
     assert (replay.exit, limits) == (3, [200, 200])
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "code"),
+    [("nodes: 3", "# reviewed\nnodes:   3\nseed: 7", 0), ("clients: 3", "clients: 1", 3), ("9s", "4s", 3)],
+)
+def test_an_edited_report_proves_no_fix(repro, story, tmp_path, old, new, code):
+    repro([PASSED])
+    repro_file.write(file := tmp_path / "mine.yaml", story)
+    assert old in file.read_text()
+    file.write_text(file.read_text().replace(old, new))
+    assert fencepost("repro", file, cwd=tmp_path).returncode == code
