@@ -10,15 +10,20 @@ import pytest
 
 import checker
 from checker import Options
+from fencepost.locktest.results import bug_entries
 from fencepost.report import explanation, picture, picture_svg, run_entries
 from fencepost.report.descriptions import Recorded
 from fencepost.report.history_view import HistoryView
 from fencepost.report.picture import Kind
-from tests.fencepost.diagnosis import fact_check, recorded_clusters
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
+from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
 from tests.fencepost.diagnosis.test_true_entries import NAMES, raw_run
+from tests.fencepost.locktest.replay import replayed
 from tests.fencepost.pages import HOSTILE
 from tests.fencepost.synthetic import MS, Script
 from tests.fencepost.violations import two_holders
+from tests.sampling import first_quick
 
 
 def of_script(script, claim="mutual-exclusion"):
@@ -70,6 +75,20 @@ def test_the_check_notices_a_mark_that_is_moved_missing_or_wrongly_red(name, tmp
             marks = (*shown.marks[:place], *change, *shown.marks[place + 1 :])
             with pytest.raises(AssertionError):
                 fact_check.check_picture(msgspec.to_builtins(replace(shown, marks=marks)), entry, run)
+
+
+@pytest.mark.parametrize("name", first_quick(["GetThenDelete", "FailsOpen", "consul-stale-fallback"], 1))
+def test_the_pictures_of_a_test_are_true_to_its_requests(name, tmp_path):
+    result = replayed(name, tmp_path)
+    assert result.parts
+    for failure in result.parts:
+        stored, entry = StoredRun(RunFolder(tmp_path / failure.folder)), bug_entries.entry_of(failure, tmp_path)
+        view = HistoryView.of(checker.read(stored.folder.history).events, stored.diagnosis_options)
+        shown = picture.of(entry, view, stored.wire)
+        run = checked_entries.raw_run(
+            stored.folder, checked_entries._cited(bug_entries.violation_of(failure, stored.folder))
+        )
+        fact_check.check_picture(msgspec.to_builtins(shown), msgspec.to_builtins(entry), run)
 
 
 def test_both_holds_the_fault_and_both_leaders_have_their_lanes_and_only_the_answer_is_red():
