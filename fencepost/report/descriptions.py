@@ -14,7 +14,7 @@ from pathlib import Path
 from checker import Finding
 from checker.claims import semaphore_permits
 from checker.faults import unseen_syncs
-from checker.history import History, Operation
+from checker.history import NEMESIS, History, Operation
 from checker.operations import STACK
 from checker.timeline import NANOSECONDS
 from cluster.wire.log import Record
@@ -160,7 +160,12 @@ def wrong_in(finding: Finding, cluster: Cluster) -> tuple[int, ...]:
         return failed
     if calls:
         return (calls[-1].index,)
-    return (shown_at(finding, cluster.history.events),) if has_time(finding) and cluster.history.events else ()
+    if not has_time(finding) or not cluster.history.events:
+        return ()
+    # What only a node's own log shows has no event, and the one that happens to precede it is innocent.
+    event = cluster.history.events[shown_at(finding, cluster.history.events)]
+    is_cited = event.index == finding.details.index and event.process == NEMESIS
+    return (event.index,) if is_cited or event.f in ("exit", "replicas") else ()
 
 
 def _cited(finding: Finding, cluster: Cluster) -> list[Operation]:

@@ -11,7 +11,7 @@ import pytest
 import checker
 from checker import Options
 from fencepost.locktest.results import bug_entries
-from fencepost.report import explanation, picture, picture_svg, run_entries
+from fencepost.report import descriptions, explanation, picture, picture_svg, run_entries
 from fencepost.report.descriptions import Recorded
 from fencepost.report.history_view import HistoryView
 from fencepost.report.picture import Kind
@@ -100,6 +100,12 @@ def test_both_holds_the_fault_and_both_leaders_have_their_lanes_and_only_the_ans
     assert [(mark.kind, mark.lane, mark.end // MS) for mark in shown.marks if mark.wrong] == [
         (Kind.CALL, "client-8", 9_126)
     ]
+
+
+def test_no_call_is_red_for_what_only_the_nodes_show():
+    view = HistoryView.of(two_holders().events(), Options())
+    finding = checker.Finding("agreement", checker.Verdict.INVALID, "", data={"read_s": 9.111})
+    assert descriptions.wrong_in(finding, Recorded(finding, view).cluster) == ()
 
 
 def test_a_lock_without_tokens_is_drawn_without_any():
