@@ -8,7 +8,7 @@ from functools import cached_property
 
 from checker.chance_counts import ANY, GUARANTEES, LOST_LOCK, NO_FAULT, ONE_HOLDER, TOKENS, Count, FaultCounts
 from checker.chances import lost_locks, stale_tokens
-from checker.chances.key_calls import KeyCalls
+from checker.chances.key_calls import KeyCalls, near
 from checker.chances.occasions import Chance, Occasion, Occasions, answered_at
 from checker.chances.second_holders import SecondHolders
 from checker.claims import fencing, lost_lock, sole_holder
@@ -97,37 +97,38 @@ class Counting:
                 yield from stale_tokens.without_faults(_with_tokens(keys), until)
 
     def _across_faults(self, holders: SecondHolders) -> Iterator[Chance]:
-        for key, occasions in self._reached:
+        for calls, key, occasions in self._reached:
             if ONE_HOLDER in self.guarantees:
                 yield from holders.across(key, occasions)
             if LOST_LOCK in self.guarantees:
-                yield from lost_locks.across(key.operations, occasions, self._exemptions, self._excuses)
+                yield from lost_locks.across(calls, occasions, self._exemptions, self._excuses)
             if TOKENS in self.guarantees and not self._tokens_span_keys:
-                yield from stale_tokens.across(_with_tokens([key.operations]), occasions, self._excuses)
+                yield from stale_tokens.across(_with_tokens([calls]), occasions, self._excuses)
         if TOKENS in self.guarantees and self._tokens_span_keys:
-            reached = {occasion.in_effect for _, occasions in self._reached for occasion in occasions}
+            reached = {occasion.in_effect for _, _, occasions in self._reached for occasion in occasions}
             met = [one for one in self._occasions.all if one.clients is None or one.in_effect in reached]
             yield from stale_tokens.across(_with_tokens(self._by_key), met, self._excuses)
 
     def _reuses(self) -> Iterator[Occasion]:
         """Yield each occasion once for each key that was in use before it, and answered a call after it."""
-        for key, occasions in self._reached:
-            answers = (call for call in reversed(key.operations) if is_answered(call) or call.error == "not-held")
+        for calls, _, occasions in self._reached:
+            answers = (call for call in reversed(calls) if is_answered(call) or call.error == "not-held")
             last = next((call.index for call in answers), -1)
-            yield from (one for one in occasions if key.operations[0].index < one.in_effect < last)
+            yield from (one for one in occasions if calls[0].index < one.in_effect < last)
 
     @cached_property
     def _by_key(self) -> list[list[Operation]]:
         return _by_key(self._operations)
 
     @cached_property
-    def _reached(self) -> list[tuple[KeyCalls, list[Occasion]]]:
-        """The keys that were in use when a fault came, each with those that reached it."""
+    def _reached(self) -> list[tuple[list[Operation], KeyCalls, list[Occasion]]]:
+        """For each key that was in use when a fault came: its calls, their index, and the faults that reached it."""
         reached = []
         for calls in self._by_key if self._occasions.all else ():
             if during := self._occasions.between(calls[0].index, max(map(answered_at, calls))):
-                key = KeyCalls(calls, self._exemptions)
-                reached.append((key, list(filter(key.is_reached_by, during))))
+                is_long = len(calls) > FIRST_CALLS and not self._exemptions.promises.several
+                key = KeyCalls(near(calls, during) if is_long else calls, self._exemptions)
+                reached.append((calls, key, list(filter(key.is_reached_by, during))))
         return reached
 
 

@@ -15,6 +15,24 @@ from checker.lock.token_order_exclusion import Hold
 from checker.operations import OPEN, Operation, is_answered
 
 END = attrgetter("end")
+#: How many grants on either side of a fault matter: the holder, the next one, and the one that ends its hold.
+GRANTS_AROUND = 3
+
+
+def near(operations: Sequence[Operation], occasions: Sequence[Occasion]) -> list[Operation]:
+    """Return the calls on an exclusive lock that are within a few grants of an occasion, with those grants' own."""
+    ends = sorted(call.end for call in operations if call.f == "acquire" and call.outcome == "ok")
+    moments = {bisect_left(ends, position) for one in occasions for position in (one.began, one.in_effect)}
+    places = sorted({place + offset for place in moments for offset in range(-GRANTS_AROUND, GRANTS_AROUND)})
+
+    def is_near(call: Operation) -> bool:
+        following = bisect_left(places, bisect_left(ends, call.index))
+        return following < len(places) and places[following] <= bisect_left(ends, answered_at(call))
+
+    calls = {call.index: call for call in operations if is_near(call)}
+    uses = calls_by_grant(operations)
+    calls |= {own.index: own for index in calls for own in uses.get(index, ())}
+    return [calls[index] for index in sorted(calls)]
 
 
 class KeyCalls:

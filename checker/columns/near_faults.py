@@ -8,12 +8,10 @@ from __future__ import annotations
 import numpy as np
 
 from checker.chances.counting import FIRST_CALLS
+from checker.chances.key_calls import GRANTS_AROUND
 from checker.chances.occasions import Occasions
 from checker.columns.table import ACQUIRE, NUMBER, OK, Columns, Ints
 from checker.operations import Operation
-
-#: How many grants on either side of a fault are selected: the holder, the next one, and the one that ends its hold.
-GRANTS_AROUND = 3
 
 
 def operations(columns: Columns, occasions: Occasions) -> list[Operation]:

@@ -99,8 +99,6 @@ def test_a_proven_expiry_passes_and_so_does_a_fault_that_had_a_chance():
 
 @sizes(1, 8)
 def test_long_histories_get_the_same_count_from_the_calls_near_their_faults(histories, tmp_path, monkeypatch):
-    for module in ("checker.chances.counting", "checker.columns.near_faults"):
-        monkeypatch.setattr(f"{module}.FIRST_CALLS", 20)
     for seed in range(histories):
         (file := tmp_path / "s.yaml").write_text(
             f"place: sim\nnodes: 3\nseed: {seed}\ntime_limit: 8s\n"
@@ -113,6 +111,9 @@ def test_long_histories_get_the_same_count_from_the_calls_near_their_faults(hist
         options = Options(plan=Plan(6), tokens_span_keys=seed % 3 == 0)
         whole = checker.check(checker.read(path), options=options).chances
         with monkeypatch.context() as patched:
+            for module in ("checker.chances.counting", "checker.columns.near_faults"):
+                patched.setattr(f"{module}.FIRST_CALLS", 20)
+            assert checker.check(checker.read(path), options=options).chances == whole
             patched.setattr(checker.History, "of", None)  # the other engine must not take over
             assert check_file(path, options=options, engine=Engine.COLUMNS).chances == whole
         assert of_exclusion(whole).chances
