@@ -7,3 +7,7 @@ class PlaceError(Exception):
 
 class DeploymentError(PlaceError):
     """The user's description of their containers is incomplete. The message says what to add."""
+
+
+class HostLostError(PlaceError):
+    """A node's host has been given up for the rest of the run, so a retry would fail too."""

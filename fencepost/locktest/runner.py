@@ -218,7 +218,7 @@ class _Test:
                 self.shortage = shortage
                 work.cancel()
             elif lost := host_turn.lost(self._strategy.subject.base):
-                self._ended.append((Exit.HARNESS, lost))
+                self._ended.append((Exit.HARNESS, f"{lost}; once it is back, `fencepost heal` cleans it"))
                 work.cancel()
             elif forecast := self.progress.forecast():
                 console.print(Text(forecast))

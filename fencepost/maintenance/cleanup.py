@@ -50,7 +50,8 @@ def heal(path: Path, say: Notify) -> Report:
     if not folder.path.is_dir():
         raise UserError(f"{path}: there is no such directory; expected a run directory")
     found, without_docker = leftovers.find(folder.path)
-    theirs = [leftover for leftover in found if leftover.folder == folder.path]
+    owners = (folder.path / "clusters", folder.cases) if folder.is_run() else ()  # of a test's own clusters
+    theirs = [one for one in found if one.folder and (one.folder == folder.path or one.folder.parent in owners)]
     if not theirs and not folder.is_run():
         raise UserError(f"{path}: not a run directory; expected one such as store/<scenario>/<time>")
     own = Harness.parse(str(folder.recorded().get("harness")))

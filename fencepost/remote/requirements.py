@@ -78,6 +78,9 @@ def _of_server(scenario: Scenario) -> Iterator[tuple[str, frozenset[str]]]:
 
 
 def _of_packages(scenario: Scenario) -> Iterator[tuple[str, frozenset[str]]]:
+    local = inputs.local_packages(scenario).values()
+    built = sorted(str(one.subject.code_sha256) if one.is_portable else one.subject.release for one in local)
+    yield "the local packages that it could build", frozenset([repr(built)])
     published = [package for package in adapters.packages(scenario) if not is_folder(package)]
     # A package that cannot be installed is the run's own result.
     with contextlib.suppress(venvs.InstallError, PlaceError):

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from cluster.concurrency import all_of
+from cluster.errors import HostLostError
 from cluster.places.agents.agent_client import Agents, AgentUnreachableError
 from cluster.places.processes.data_folder import ENCODED_BYTES_MAX
 from cluster.systems.base import MAIN_PORT
@@ -59,4 +60,4 @@ class HostAgents(Agents):
                 if clock() > deadline:
                     self.lost[name] = str(problem)
                 await asyncio.sleep(RETRY_INTERVAL_S)
-        raise AgentUnreachableError(self.lost[name])
+        raise HostLostError(self.lost[name])

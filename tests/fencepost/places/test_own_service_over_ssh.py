@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.places import leftovers
 from cluster.places.base import Capability
 from cluster.places.ssh import cleanup_records
 from fencepost.exits import Exit
@@ -199,3 +200,13 @@ def test_a_lost_host_ends_its_run_and_frees_the_others(lab):
         lab.await_sshd(2)
         for left in cleanup_records.find():
             cleanup_records.remove(left)
+
+
+def test_heal_cleans_the_hosts_of_a_tests_clusters(monkeypatch):
+    (test := Path("store/x/1").absolute()).mkdir(parents=True)
+    (test / "harness.log").touch()
+    removed = []
+    folders = test / "clusters" / "1", test / "cases" / "kill", test.with_name("2")
+    found = [leftovers.Leftover("ssh", "a", None, one, lambda one=one: removed.append(one) or []) for one in folders]
+    monkeypatch.setattr(leftovers, "find", lambda _: (found, None))
+    assert (typed.fencepost("heal", test).returncode, removed) == (Exit.VALID, list(folders[:2]))
