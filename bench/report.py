@@ -58,7 +58,7 @@ def measure(path: Path) -> None:
             page = browser.new_page(viewport={"width": 1400, "height": 900})
             tools = page.context.new_cdp_session(page)
             tools.send("Performance.enable", {"timeDomain": "threadTicks"})
-            page.goto(path.as_uri())
+            page.goto(path.as_uri(), timeout=0)
             before = 0.0
             for name, action in _STEPS.items():
                 waited = page.evaluate(_DRAWN, action) / 1000

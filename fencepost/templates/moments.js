@@ -25,20 +25,22 @@ const viewers = (() => {
   const spaced = (source) => source.replace(/^client-/, "client ");
   const element = (tag, className, text) => Object.assign(document.createElement(tag), { className, textContent: text });
 
-  // A row lasts from `from` to `to`, and is about `source` and `nodes`. Rows are made on first use.
-  let all = null;
-  function rows() {
-    if (all) return all;
-    all = [];
+  // A row lasts from `from` to `to`, and is about `source` and `nodes`. Making the rows of a whole run takes
+  // longer than the rest of the page, so that waits for a search.
+  let whole = null;
+  const everything = () => (whole ??= rows(-Infinity, Infinity));
+  function rows(from, to) {
+    const all = [];
     for (const fault of data.faults) if (fault.state !== "skipped")
       all.push({ kind: "state", from: fault.start, to: fault.end, source: "fault", nodes: fault.targets.split(", ").map(spaced), text: `${fault.kind}${fault.targets && " of " + fault.targets}${fault.healed !== null ? ", until " + precise(fault.end) : ""}${fault.state === "took effect" ? "" : ` (${fault.state})`}` });
     for (const leader of data.leaders)
       all.push({ kind: "state", from: leader.time, to: leader.time, source: leader.node, text: `is seen to lead${leader.term === null ? "" : ", term " + leader.term}` });
     const clients = names.process.map((client) => `client ${client}`), nodes = names.node.map((node) => [node]);
-    for (let i = 0; i < points.count; i++)
+    for (let i = 0; i < points.count && points.time[i] <= to; i++) if (from <= points.time[i] + points.latency[i])
       all.push({ kind: "call", from: points.time[i], to: points.time[i] + points.latency[i], source: clients[points.process[i]], nodes: nodes[points.node[i]], call: i, text: null });
     for (const [time, client, node, text] of data.messages) all.push({ kind: "message", from: time, to: time, source: spaced(client), nodes: [node], text });
-    for (const log of data.logs) for (const [time, text, gravity] of log.lines) all.push({ kind: "log", from: time, to: time, source: spaced(log.source), text, gravity });
+    for (const log of data.logs) for (const [time, text, gravity] of log.lines)
+      if (from - 1 <= time && time <= to + LOG_LAG) all.push({ kind: "log", from: time, to: time, source: spaced(log.source), text, gravity });
     return all.sort((a, b) => a.from - b.from);
   }
   const textOf = (row) => (row.text ??= callText(row.call));
@@ -47,9 +49,9 @@ const viewers = (() => {
   function line(row, wrong, words) {
     const isWrong = row.kind === "call" && wrong.has(points.index[row.call]);
     const item = element("li", `${row.kind}${isWrong ? " wrong" : ""}${row.gravity ? " grave" : ""}`, ""), text = element("span", "text", "");
-    const whole = textOf(row), at = words.length ? whole.toLowerCase().indexOf(words[0]) : -1;
-    if (at < 0) text.append(whole);
-    else text.append(whole.slice(0, at), element("mark", "", whole.slice(at, at + words[0].length)), whole.slice(at + words[0].length));
+    const full = textOf(row), at = words.length ? full.toLowerCase().indexOf(words[0]) : -1;
+    if (at < 0) text.append(full);
+    else text.append(full.slice(0, at), element("mark", "", full.slice(at, at + words[0].length)), full.slice(at + words[0].length));
     if (row.kind === "call") text.append(element("small", "", "  " + [points.ending[row.call] !== OPEN && duration(row.to - row.from), row.nodes[0]].filter(Boolean).join(" · ")));
     item.append(element("time", "", row.from < 0 ? "start-up" : precise(row.from)), element("b", "", row.source), text);
     return item;
@@ -65,7 +67,7 @@ const viewers = (() => {
     function update() {
       const words = part("search").value.toLowerCase().split(/\s+/).filter(Boolean), source = part("source").value;
       const kinds = { state: true, call: part("calls").checked, message: part("calls").checked, log: part("logs").checked };
-      const matches = rows().filter((row) => kinds[row.kind] && (!source || row.source === source || row.nodes?.includes(source))
+      const matches = (words.length || to === Infinity ? everything() : rows(from, to)).filter((row) => kinds[row.kind] && (!source || row.source === source || row.nodes?.includes(source))
         && words.every((word) => (row.lower ??= `${row.source} ${textOf(row)}`.toLowerCase()).includes(word)));
       const shown = matches.filter((row) => isDuring(row, from, to)), isWhole = to === Infinity;
       host.querySelector("output").textContent = isWhole ? "The whole run" : `${precise(Math.max(0, from))} to ${precise(to)}`;

@@ -498,7 +498,11 @@
   addEventListener("resize", redraw);
   addEventListener("beforeprint", () => { for (const one of document.querySelectorAll("details.finding, details.others, details.entry")) one.open = true; restyle(); });
   matchMedia("print").addEventListener("change", restyle);
-  select(-Infinity, Infinity);
+  // The list of the whole run is costly, and far below the first screen.
+  const list = section.querySelector(".moment");
+  new IntersectionObserver((entries) => {
+    if (entries.at(-1).isIntersecting && !list.querySelector("output").textContent) select(-Infinity, Infinity);
+  }).observe(list);
   restyle();
   openNamed();
 })();
