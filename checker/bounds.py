@@ -19,6 +19,8 @@ EARLY_NS = NANOSECONDS // 10
 SHORT_PAUSE_NS = 2 * NANOSECONDS
 #: How long a service and its clients may take to recover from a fault, unless the scenario states a bound.
 RECOVERY_NS = 30 * NANOSECONDS
+#: A client may back off after a fault, but not for this long once its node serves again.
+BACKOFF_NS_MAX = 10 * NANOSECONDS
 #: A failover that the history does not show may take this long: twice the longest common failure detector.
 FAILOVER_NS_MAX = 120 * NANOSECONDS
 

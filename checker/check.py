@@ -38,6 +38,7 @@ from checker.lock import overlaps, precedence
 from checker.operations import LOST
 from checker.options import Options, OptionsError
 from checker.promises import EVERYTHING, Promises, seen_in
+from checker.service.judge import with_outages
 from checker.timeline import Timeline
 from checker.unknown_outcomes import Settled, settle
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
@@ -103,10 +104,12 @@ def check(
             elif bare and claim in BY_TOKENS:
                 results[claim] = _token_missing(claim, bare, case.narrator, promised=options.promises is not None)
             elif lists_all and claim != COVERAGE:
-                whole = excuses.apply(_CHECKS[claim](case))
-                results[claim] = replace(whole, findings=shortened(whole.findings))
+                results[claim] = excuses.apply(_CHECKS[claim](case))
             else:
                 results[claim] = _CHECKS[claim](case)
+        results = with_outages(results, case)
+        for claim in results.keys() - {COVERAGE} if lists_all else ():
+            results[claim] = replace(results[claim], findings=shortened(results[claim].findings))
         if settles(options) and "linearizable" in results:
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})

@@ -20,17 +20,11 @@ from typing import Any, NamedTuple
 from checker.bounds import FREE_NS, GRACE_NS, OVERRUN_NS
 from checker.claims import fencing, leases, sole_holder
 from checker.claims.catalog import EXCLUSION
-from checker.faults.exemptions import (
-    NO_EXPIRY,
-    OTHER_CLOCK,
-    SLEEPING_WAITER,
-    Exemptions,
-    Threat,
-    doubted,
-    latest_expiry_ns,
-)
+from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.faults.known_limits import LEFTOVER, LIMITS, SERVER_CLOCK, Symptom
+from checker.faults.rules import Rule
+from checker.faults.threats import NO_EXPIRY, OTHER_CLOCK, SLEEPING_WAITER, Threat, doubted
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
 from checker.lock.precedence import token_of
@@ -107,7 +101,9 @@ class Excuses:
             return None
         kind = finding.data.get("kind")
         if kind == "held-forever" and self._promises.lease == "never":
-            return Threat(nanoseconds(finding.operations[0].invoked_s), FOREVER, LEFTOVER)
+            since = nanoseconds(finding.operations[0].invoked_s)
+            faults = self._exemptions.impacts.affecting(self._calls(finding)[0], since)
+            return Threat(since, FOREVER, LEFTOVER, rule=Rule.NO_EXPIRY, fault=faults[0].name if faults else "")
         symptom = _SYMPTOMS.get((finding.claim, kind)) or _SYMPTOMS.get((finding.claim, None))
         if symptom is None:
             return None

@@ -16,6 +16,7 @@ from types import ModuleType
 #: (old package, new package): the modules that moved between them.
 _MOVES = {
     ("checker.claims", "checker.faults"): ("affected_clients", "exemptions", "fault_scope", "faults_during_calls"),
+    ("checker.claims", "checker.service"): ("outages", "slow_service"),
     ("fencepost.runs", "fencepost.runs.provenance"): ("source_files", "tested_code", "versions"),
     ("fencepost.runs", "fencepost.runs.results"): (
         "analysis",

@@ -82,7 +82,7 @@ class Options:
     round_trips: Mapping[int, Sequence[tuple[int, int]]] = field(default_factory=dict)
     #: Whether the system replaces a lost primary; None if that is not known. A recorded leader shows that it does.
     fails_over: bool | None = None
-    #: Whether the load has fresh keys, from which `checker.claims.outages` can tell who is served.
+    #: Whether the load is a search's, with fresh keys. Its calls then show who is served, and no probe has to.
     across_keys: bool = False
     #: By the history position of a successful acquire: the writes that a recording proxy saw.
     writes: Mapping[int, Writes] = field(default_factory=dict)

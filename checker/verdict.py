@@ -187,6 +187,8 @@ class Excused:
 
     `events` are the history positions of its calls, or of a node's exit, which last from `first_s` to `last_s`. They
     overlap the time in which the limit's fault could do harm, from `start_s` to `end_s` (None: it never ended).
+    `rule` is the name of the deciding `checker.faults.rules.Rule`, and `fault` describes the fault. Both are empty in
+    the results of earlier releases.
     """
 
     limit: str
@@ -197,6 +199,8 @@ class Excused:
     last_s: float
     start_s: float
     end_s: float | None
+    rule: str = ""
+    fault: str = ""
 
     def to_dict(self) -> dict[str, Any]:
         return {name: getattr(self, name) for name in self.__slots__} | {"events": list(self.events)}
@@ -234,6 +238,9 @@ class ClaimResult:
     exempted: Mapping[str, int] = field(default_factory=dict)
     excused: tuple[Excused, ...] = ()
     sight: Mapping[str, Sight] = field(default_factory=dict)
+    #: The outages and waits that outlasted their bound while no service was owed. Unlike `excused`, they are no limit
+    #: of the lock.
+    exempt_outages: tuple[Excused, ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -243,6 +250,7 @@ class ClaimResult:
             "judged": self.judged,
             "exempted": dict(self.exempted),
             **({"excused": [one.to_dict() for one in self.excused]} if self.excused else {}),
+            **({"exempt_outages": [one.to_dict() for one in self.exempt_outages]} if self.exempt_outages else {}),
             **({"sight": {kind: asdict(one) for kind, one in self.sight.items()}} if self.sight else {}),
         }
 

@@ -1,5 +1,6 @@
 """Records nodes that are dead although no fault holds them down, and applies their restart policies.
 
+A process may give up on a failing disk. Like an operator, the watcher then starts it once the disk works again.
 `checker.claims.node_exits` judges these events.
 """
 
@@ -8,13 +9,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
-from checker.claims.node_exits import EXIT
+from checker.claims.node_exits import EXIT, FAILING_DISKS
+from checker.faults.known_limits import GIVING_UP_S
 from checker.faults.traits import traits
 from checker.history import NEMESIS
 from cluster.errors import PlaceError
 from cluster.places.base import Place, ProcessState, SupportsHealthCheck, SupportsProcessIds, SupportsRestartPolicies
+from nemesis.injector import Fault
 from nemesis.nemesis import ActiveFault, Recorder
 
 #: A poll of a container may be a request to its engine.
@@ -24,7 +27,10 @@ RESTARTS_MAX = 3
 
 
 class ExitWatcher:
-    """Watches some `nodes`. `active` returns the faults in effect. A `shared` cluster had earlier faults."""
+    """Watches some `nodes`. `active` returns the faults in effect. A `shared` cluster had earlier faults.
+
+    `healed` returns the faults that have ended within so many seconds.
+    """
 
     def __init__(
         self,
@@ -34,12 +40,17 @@ class ExitWatcher:
         active: Callable[[], Collection[ActiveFault]],
         *,
         shared: bool = False,
+        healed: Callable[[float], Collection[Fault]] = lambda _: (),
     ) -> None:
         self._place, self._record, self._active, self._shared = place, record, active, shared
         self._processes = place if isinstance(place, SupportsProcessIds) else None
         self.nodes = nodes
         self._reported: set[str] = set()
         self._restarts: Counter[str] = Counter()
+        self._healed = healed
+        #: The nodes that have given up on their disks and are yet to start again, and the faults that this has used up.
+        self._waiting: set[str] = set()
+        self._given_up: set[tuple[str, str]] = set()
         self._suspended = False
         self._lock = asyncio.Lock()
 
@@ -65,8 +76,12 @@ class ExitWatcher:
                     # Twice, because a fault may have ended, and restarted the node, during the first request.
                     if not (await self._exited(node) and await self._exited(node)):
                         self._reported.discard(node)
+                        self._waiting.discard(node)
                     elif node not in self._reported:
                         await self._report(node)
+                    if node in self._waiting and not _disk_faults(node, (one.fault for one in self._active())):
+                        self._waiting.discard(node)
+                        await self._start(node)
 
     async def _exited(self, node: str) -> bool:
         # Many runs may share the nodes, and a process that is visible here needs no request to a container engine.
@@ -94,9 +109,27 @@ class ExitWatcher:
             value |= {"clean": ended.clean, "restarted": restarts, "earlier_faults": self._shared}
         if await self._place_failed():
             return
+        if self._gives_up(node):
+            value["restarted"], restarts = True, False
+            self._waiting.add(node)
         self._record(NEMESIS, "info", EXIT, value=value)
         self._reported.add(node)
-        if restarts and not self._held(node):
+        if restarts:
+            await self._start(node)
+
+    def _gives_up(self, node: str) -> bool:
+        """Return whether this is the node's first exit since a recent fault of its disk."""
+        faults = (*(one.fault for one in self._active()), *self._healed(GIVING_UP_S))
+        met = {(node, fault.id) for fault in _disk_faults(node, faults)} - self._given_up
+        self._given_up |= met
+        return bool(met)
+
+    async def _start(self, node: str) -> None:
+        if not self._held(node):
             self._restarts[node] += 1
             await self._place.start_node(node)
             self._reported.discard(node)
+
+
+def _disk_faults(node: str, faults: Iterable[Fault]) -> list[Fault]:
+    return [fault for fault in faults if fault.kind in FAILING_DISKS and node in fault.targets]

@@ -122,6 +122,7 @@ class Nemesis:
         self._started_ns = 0
         self._active: dict[str, ActiveFault] = {}
         self._done: dict[str, _Done] = {}
+        self._healed: list[tuple[Fault, int]] = []
         self._step = asyncio.Lock()
         self._unfinished: set[asyncio.Task[Any]] = set()
         #: The unfinished restarts, each with its clients.
@@ -142,6 +143,10 @@ class Nemesis:
     def active(self) -> Sequence[ActiveFault]:
         """The faults that are in effect now, oldest first."""
         return tuple(self._active.values())
+
+    def healed_within(self, seconds: float) -> list[Fault]:
+        """Return the faults that were healed in the last so many seconds."""
+        return [fault for fault, healed_ns in self._healed if self._clock() - healed_ns <= seconds * 1e9]
 
     def spares(self, node: str) -> bool:
         """Return whether no active fault hits the node, or takes its links to a majority."""
@@ -458,6 +463,7 @@ class Nemesis:
             return f"{fault.summary} could not be healed: {str(problem) or f'timed out after {HEAL_BUDGET_S:g} s'}"
         self._ledger.write(Entry(fault.id, fault.kind, "healed"))
         self._active.pop(fault.id, None)
+        self._healed.append((fault, self._clock()))
         if fault.id in self._done:
             self._done[fault.id] = replace(self._done[fault.id], end_ns=self._clock())
         return None

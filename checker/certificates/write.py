@@ -117,6 +117,8 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
         raise NoProofError("a proof needs tokens, expiring leases and the promise to survive every server fault")
     if result.verdict is Verdict.VALID and result.excused:
         raise NoProofError("the verdict rests on a known limit, which the verifier does not accept")
+    if result.verdict is Verdict.VALID and ghost_locks.KEPT in result.exempted:
+        raise NoProofError("the verifier does not follow a lease that is renewed or kept alive")
     if claim == mutual_exclusion.CLAIM and not holders.provable(case.judged):
         raise NoProofError(holders.UNPROVABLE)
     if claim == "fencing" and result.verdict is Verdict.VALID and any(map(reentries, case.recorded.by_key.values())):

@@ -9,33 +9,35 @@ free, or a semaphore had a permit left. The claim is violated if, within such ga
 
 Only undisturbed time counts as waiting (`checker.faults.disturbed_time`). That excludes the first lease of a
 candidate that wins an election: it may have to watch an abandoned lease for its whole duration.
-`checker.claims.reacquire_after_heal` adds the rules for calls that keep failing and for the final phase, and
-`checker.claims.minority_outages` those for faults that the lock promises to survive.
+`checker.claims.reacquire_after_heal` adds the rules for the final phase, and `checker.service` those for calls that
+keep failing.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from heapq import heapreplace
 from itertools import zip_longest
 from typing import NamedTuple
 
 from checker.bounds import FREE_NS, ISOLATED_NS, LONG_NS, REFUSALS_MIN, RELEASED_NS, SETTLE_NS
-from checker.claims import minority_outages, reacquire_after_heal
+from checker.claims import reacquire_after_heal
 from checker.claims.possible_holds import Span, by_period, spans_of_key
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults import open_calls
 from checker.faults.disturbed_time import DisturbedTime
-from checker.faults.exemptions import SLEEPING_WAITER, doubted
 from checker.faults.fault_scope import FOREVER
 from checker.faults.faults_during_calls import DISTURBED
+from checker.faults.rules import Rule
+from checker.faults.threats import SLEEPING_WAITER, Threat, doubted
 from checker.history import History, Operation
 from checker.operations import OPEN, refused, wait_end, was_leading
 from checker.options import Options
 from checker.timeline import NANOSECONDS
-from checker.verdict import ClaimResult, Finding, Verdict
+from checker.verdict import ClaimResult, Excused, Finding, Verdict
 
 CLAIM = "available"
 
@@ -69,18 +71,14 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
         for asked, free, last in found:
             if make_room(findings, key, narrator.findings_max):
                 findings.append(_finding(asked, free, last, narrator, permits))
-    for finding in minority_outages.findings(CLAIM, history, narrator, time, options):
-        violations += 1
-        if make_room(findings, finding.key, narrator.findings_max):
-            findings.append(finding)
     numbers = {"in_vain": unserved, "violations": violations}
     for doubt in () if violations else _sleeping_waiters(history, narrator, time, options):
         if make_room(findings, doubt.key, narrator.findings_max):
             findings.append(doubt)
     verdict = Verdict.worst(finding.verdict for finding in findings)
-    result = ClaimResult(
-        verdict, tuple(findings), numbers, served + unserved, {DISTURBED: disturbed} if disturbed else {}
-    )
+    exempted = {DISTURBED: len(disturbed)} if disturbed else {}
+    result = ClaimResult(verdict, tuple(findings), numbers, served + unserved, exempted)
+    result = replace(result, exempt_outages=tuple(_exempt_waits(disturbed, history, time, options)))
     return reacquire_after_heal.add(result, CLAIM, history, narrator, time, options, history.by_key)
 
 
@@ -98,10 +96,28 @@ def _sleeping_waiters(
             yield doubted(_finding(asked, free, last, narrator, time.exemptions.promises.permits), SLEEPING_WAITER)
 
 
-def _attempts(history: History, time: DisturbedTime) -> tuple[dict[str, list[AcquireAttempt]], int, int]:
-    """Return each key's undisturbed attempts, the number of prompt grants, and the number of disturbed attempts."""
+def _exempt_waits(
+    disturbed: Sequence[Operation], history: History, time: DisturbedTime, options: Options
+) -> Iterator[Excused]:
+    """Yield a record for each waiter that overlooked a free lock after its last fault, which still explains that."""
+    for call in disturbed:
+        if call.last_time - call.invoke.time <= LONG_NS:
+            continue
+        fault = max(time.faults.during(call), key=lambda fault: fault.end)
+        if fault.end + LONG_NS >= call.last_time:
+            continue
+        held = spans_of_key(history.by_key[call.key], time, options.late_s_max)
+        for _, free, _ in _waited_in_vain([AcquireAttempt(call, fault.end + SETTLE_NS)], held, time):
+            threat = Threat(fault.start, fault.end, DISTURBED, rule=Rule.RECONNECTING, fault=fault.name)
+            seconds = (call.last_time - free) / NANOSECONDS
+            yield threat.excuse(f"a client waited for a free lock for {seconds:.1f} s", [call])
+
+
+def _attempts(history: History, time: DisturbedTime) -> tuple[dict[str, list[AcquireAttempt]], int, list[Operation]]:
+    """Return each key's undisturbed attempts, the number of prompt grants, and the disturbed attempts."""
     attempts: dict[str, list[AcquireAttempt]] = {}
-    served = disturbed = 0
+    served = 0
+    disturbed = []
     election = any(map(was_leading, history.operations))
     for call in history.operations:
         if call.f != "acquire":
@@ -110,7 +126,7 @@ def _attempts(history: History, time: DisturbedTime) -> tuple[dict[str, list[Acq
             served += 1
         elif call.outcome == "ok" or _unserved(call):
             if (since := _waiting_since(call, time)) is None:
-                disturbed += 1
+                disturbed.append(call)
             else:
                 attempt = AcquireAttempt(call, since)
                 attempts.setdefault(call.key, []).append(_after_watching(attempt) if election else attempt)

@@ -24,7 +24,6 @@ from checker.claims import (
     lost_updates,
     mutual_exclusion,
     node_exits,
-    outages,
     progress,
     reacquire_after_heal,
     read_write,
@@ -33,14 +32,13 @@ from checker.claims import (
     renewing_checks,
     replica_agreement,
     semaphore_permits,
-    slow_service,
     sole_holder,
     unexpected_exceptions,
 )
 from checker.claims.claim import Case, Claim, Family, Severity
 from checker.lock import overlaps
 from checker.promises import Promises
-from checker.verdict import COVERAGE, ClaimResult, Verdict
+from checker.verdict import COVERAGE, ClaimResult
 
 #: The rank of claims that are explained last, in the order in which the results list them.
 UNRANKED = 100
@@ -71,12 +69,11 @@ def _mutual_exclusion(case: Case) -> ClaimResult:
 
 def _recovery(case: Case) -> ClaimResult:
     options = case.options
-    judge = outages.Outages(recovery.CLAIM, case.history, case.narrator, case.time, options)
     result = recovery.check(
         case.timeline,
         seconds_max=options.recovery_s_max,
         leader_changes_max=options.leader_changes_max,
-        accounted_for=judge.accounted_for() if options.across_keys else None,
+        accounted_for=recovery.accounted_for(case.history, case.timeline) if options.across_keys else None,
     )
     # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
     if availability.CLAIM not in case.wanted:
@@ -84,22 +81,11 @@ def _recovery(case: Case) -> ClaimResult:
         keys = list(reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted=only_granted))
         add = partial(reacquire_after_heal.add, result, recovery.CLAIM, case.history, case.narrator)
         result = case.time.judge(partial(add, options=options, keys=keys))
-    return slow_service.measured(judge.add_to(result), case.history, case.exemptions)
+    return result
 
 
 def _available(case: Case) -> ClaimResult:
-    result = case.time.judge(partial(availability.check, case.history, case.narrator, options=case.options))
-    if recovery.CLAIM not in case.wanted:
-        judge = outages.Outages(availability.CLAIM, case.history, case.narrator, case.time, case.options)
-        with_outages = judge.add_to(result)
-        # A majority that serves no client explains why a step was not served.
-        if (
-            with_outages == result
-            or progress.CLAIM not in case.wanted
-            or _progress(case).verdict is not Verdict.INVALID
-        ):
-            result = with_outages
-    return slow_service.measured(result, case.history, case.exemptions)
+    return case.time.judge(partial(availability.check, case.history, case.narrator, options=case.options))
 
 
 def _progress(case: Case) -> ClaimResult:
@@ -230,7 +216,7 @@ _RECORDS = (
     ),
     Claim(
         name="ghosts",
-        check=lambda case: ghost_locks.check(case.history, case.narrator, case.timeline),
+        check=lambda case: ghost_locks.check(case.history, case.narrator, case.time),
         severity=Severity.AVAILABILITY,
         family=Family.LIVENESS,
         rank=12,

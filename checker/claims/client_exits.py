@@ -16,6 +16,7 @@ from checker.events import NEMESIS, Event
 from checker.faults.affected_clients import CLIENT
 from checker.faults.exemptions import Exemptions, Threat, doubted
 from checker.faults.known_limits import EXIT_ON_LOSS
+from checker.faults.rules import Rule
 from checker.history import History, Operation
 from checker.lock.grant_intervals import calls_by_grant
 from checker.timeline import NANOSECONDS
@@ -82,7 +83,8 @@ def _is_over(release: Operation, event: Event) -> bool:
 def _excuse(event: Event, loss: Threat) -> Excused:
     exited_s = event.time / NANOSECONDS
     message = f"{(event.value or {})['client']} exited at {exited_s:.1f} s, when it may have lost its lock"
-    return Excused(EXIT_ON_LOSS, message, None, (event.index,), exited_s, exited_s, loss.start / NANOSECONDS, exited_s)
+    times_s = exited_s, exited_s, min(loss.start, loss.end) / NANOSECONDS, exited_s
+    return Excused(EXIT_ON_LOSS, message, None, (event.index,), *times_s, Rule.EXIT_ON_LOSS.value, loss.fault)
 
 
 def _finding(event: Event, *, may_be_meant: bool = False) -> Finding:

@@ -4,7 +4,8 @@ The final phase acquires each key once more, waiting for the longest lease plus 
 blocked by a ghost: a grant that its client never learned of, or one that never ends.
 
 A key is exempt if the wait ended during the lease of a possible holder: an unreleased grant, or an acquire of unknown
-outcome. Two kinds of unknown acquire are not possible holders:
+outcome. `checker.claims.possible_holds` tells how long a grant lasts that was renewed, or that its client keeps alive.
+Two kinds of unknown acquire are not possible holders:
 
 - Its client disconnected right after sending it (`abandon_ms` 0) and reports no token, so it acknowledged no grant.
   Only the receiving node and the leader know that, so this applies only after the last fault and leader change.
@@ -18,17 +19,23 @@ The claim is `unknown` if the history has no final phase, or if that phase skipp
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from checker.claims.possible_holds import spans_of_key
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.traits import traits
 from checker.history import NEMESIS, History, Operation
+from checker.lock.grant_intervals import calls_by_grant
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "ghosts"
+#: Why a key is exempt whose first lease has ended.
+KEPT = "key renewed or kept alive until the end"
 
 #: The reasons that mean that the lock was held throughout the call.
 REFUSALS = (Reason.HELD, Reason.TIMEOUT)
@@ -51,13 +58,15 @@ class _Disruption(NamedTuple):
     down: tuple[str, ...] = ()
 
 
-def check(history: History, narrator: FindingBuilder, timeline: Timeline) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> ClaimResult:
+    timeline = time.exemptions.timeline
     start = _final_phase(history)
     if start is None:
         return _unknown("the history has no final phase, in which every key is acquired once more", "no-phase")
     findings: list[Finding] = []
     calm, disruptions = _stable_from(timeline), _disruptions(history, timeline)
-    keys = not_had = leased = 0
+    keys = not_had = 0
+    exempted: Counter[str] = Counter()
     untried: list[str] = []
     for key, operations in history.by_key.items():
         acquires = [operation for operation in operations if operation.f == "acquire" and operation.index > start]
@@ -66,9 +75,13 @@ def check(history: History, narrator: FindingBuilder, timeline: Timeline) -> Cla
             continue
         keys += 1
         had = any(operation.outcome == "ok" for operation in acquires)
-        if not had and _may_be_held(operations, acquires[-1], calm, disruptions):
-            leased += 1
-        elif not had:
+        if had:
+            continue
+        if _may_be_held(operations, acquires[-1], calm, disruptions):
+            exempted["key still held at the end"] += 1
+        elif _is_kept(operations, acquires[-1], time):
+            exempted[KEPT] += 1
+        else:
             not_had += 1
             findings.append(_finding(key, acquires[-1], _likely_cause(operations, start), narrator))
     if not history.by_key:
@@ -79,9 +92,10 @@ def check(history: History, narrator: FindingBuilder, timeline: Timeline) -> Cla
         findings.append(Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "untried", "keys": len(untried)}))
     findings.sort(key=lambda finding: finding.verdict is not Verdict.INVALID)  # so that truncation keeps the violations
     verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])
-    exempted = {"key still held at the end": leased} if leased else {}
     numbers = {"keys": keys, "not_had": not_had}
-    return ClaimResult(verdict, tuple(findings[: narrator.findings_max]), numbers, keys - leased, exempted)
+    return ClaimResult(
+        verdict, tuple(findings[: narrator.findings_max]), numbers, keys - exempted.total(), dict(exempted)
+    )
 
 
 def _unknown(message: str, kind: str) -> ClaimResult:
@@ -164,6 +178,14 @@ def _may_be_held(
         if end.completion.time + (operation.lease_ns or 0) > last.completion.time:
             return True
     return False
+
+
+def _is_kept(operations: Sequence[Operation], last: Operation, time: DisturbedTime) -> bool:
+    """Return whether a grant that outlives its first lease may be in force when the acquire `last` completes."""
+    renewals = calls_by_grant(operations, ("renew",))
+    is_kept_alive = time.exemptions.promises.lease in ("renewed", "session")
+    holds = (hold for hold in spans_of_key(operations, time, None) if hold.start < last.last_time < hold.end)
+    return any(renewals.get(hold.by.index) or (is_kept_alive and hold.by.outcome == "ok") for hold in holds)
 
 
 def _received_no_token(operation: Operation) -> bool:

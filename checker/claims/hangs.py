@@ -7,7 +7,7 @@ that time.
 
 from __future__ import annotations
 
-from checker.bounds import SETTLE_NS
+from checker.bounds import BACKOFF_NS_MAX, SETTLE_NS
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.open_calls import lingering_cuts
 from checker.history import Operation
@@ -15,8 +15,6 @@ from checker.timeline import NANOSECONDS
 
 #: The `kind` of a finding about such a call.
 HUNG = "hung"
-#: A client may back off after a fault, but not for this long once its node serves again.
-BACKOFF_NS_MAX = 10 * NANOSECONDS
 
 
 def is_unexplained(call: Operation, free_since_ns: int, time: DisturbedTime, recovery_ns: int) -> bool:

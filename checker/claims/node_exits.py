@@ -5,7 +5,8 @@ history has such an event. These exits are known limits, unless the node died of
 
 - a clean exit within the recovery bound of a server's fault, if the service's restart policy starts the node again;
 - an exit after the node's files were damaged or it was removed from the cluster, since it should then refuse to serve;
-- an exit soon after its writes have failed or stalled, since a node may give up on such a disk.
+- an exit soon after its writes have failed or stalled, since a process may give up on such a disk. That excuses no
+  process that was started after the fault, and the runner starts one, which must serve (`checker.service.duty`).
 
 The last two end when the node has served a client again or gets its next fault, since it had then outlived the fault.
 """
@@ -21,12 +22,16 @@ from checker.bounds import RECOVERY_NS
 from checker.events import NEMESIS, Event
 from checker.faults.affected_clients import affected_by
 from checker.faults.known_limits import FAILED_DISK, GIVING_UP_S, RESTART_POLICY, UNFIT_NODE
-from checker.faults.traits import traits
+from checker.faults.rules import Rule
+from checker.faults.traits import Effect, traits
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Excused, Fault, Finding, Verdict
 
 CLAIM = "crashes"
 EXIT = "exit"
+#: The kinds of fault on which a process may give up.
+FAILING_DISKS = ("disk-full", "disk-error", "disk-stall")
+_RULES = {FAILED_DISK: Rule.FAILING_DISK, UNFIT_NODE: Rule.UNFIT_NODE, RESTART_POLICY: Rule.RESTART_POLICY}
 
 #: No program gives up by these signals. A shell or a container reports one as the exit code 128 + its number.
 CRASH = re.compile(r"\bSIG(SEGV|ILL|FPE)\b|\bexited with code (139|132|136)\b")
@@ -75,7 +80,7 @@ def _is_recent(fault: Fault, event: Event) -> bool:
 def _limit_after(fault: Fault, event: Event) -> str | None:
     if _node(event) not in fault.targets:
         return None
-    if fault.kind in ("disk-full", "disk-error", "disk-stall") and _is_recent(fault, event):
+    if fault.kind in FAILING_DISKS and _is_recent(fault, event):
         return FAILED_DISK
     return UNFIT_NODE if traits(fault.kind).group in ("files", "members") else None
 
@@ -96,6 +101,18 @@ def _has_outlived(fault: Fault, event: Event, events: Sequence[Event], timeline:
     return had_next_fault or _served(node, since)
 
 
+def _is_new_process(fault: Fault, event: Event, events: Sequence[Event], timeline: Timeline) -> bool:
+    """Return whether the process that exited was started after the fault, and so never met it."""
+    if fault.end is None or fault.end > event.index:
+        return False
+    node = _node(event)
+    if any(_node(earlier) == node for earlier in exits(events) if fault.start < earlier.index < event.index):
+        return True
+    kills = (other for other in _earlier(event, timeline) if traits(other.kind).effect is Effect.RESTARTS)
+    starts = (kill.healing or kill.end for kill in kills if kill.kind not in FAILING_DISKS and node in kill.targets)
+    return any(start is not None and (fault.healing or fault.end) < start < event.index for start in starts)
+
+
 def _served(node: str, events: Iterable[Event]) -> bool:
     """Return whether a call to the node both began and succeeded among the events."""
     called = {}
@@ -114,26 +131,30 @@ def _exemption(event: Event, events: Sequence[Event], timeline: Timeline, recove
     faults = _earlier(event, timeline)
     at_s = event.time / NANOSECONDS
 
-    def excused(limit: str, why: str, start_s: float, end_s: float | None = None) -> Excused:
+    def excused(limit: str, why: str, fault: str, start_s: float, end_s: float | None) -> Excused:
         message = f"{_account(event)[0]} at {at_s:.1f} s, {why}"
-        return Excused(limit, message, None, (event.index,), at_s, at_s, start_s, end_s)
+        return Excused(limit, message, None, (event.index,), at_s, at_s, start_s, end_s, _RULES[limit].value, fault)
 
     for fault in faults:
         limit = _limit_after(fault, event)
         if limit is None or _has_outlived(fault, event, events, timeline):
             continue
+        if limit == FAILED_DISK and _is_new_process(fault, event, events, timeline):
+            continue
         end_s = None if limit == UNFIT_NODE or fault.end_s is None else fault.end_s + GIVING_UP_S
-        return excused(limit, f"which it may after {fault.kind}", fault.start_s, end_s)
+        return excused(limit, f"which it may after {fault.kind}", fault.describe(), fault.start_s, end_s)
     if not (value.get("clean") and value.get("restarted")):
         return None
     # An earlier run's faults on the same cluster were healed before this one began.
-    periods: list[tuple[float, float | None]] = [(0, 0)] if value.get("earlier_faults") else []
-    periods += [(fault.start_s, fault.end_s) for fault in faults if affected_by(fault) is None]
-    for start_s, healed_s in reversed(periods):
+    periods: list[tuple[str, float, float | None]] = []
+    if value.get("earlier_faults"):
+        periods.append(("a fault of an earlier run on this cluster", 0, 0))
+    periods += [(fault.describe(), fault.start_s, fault.end_s) for fault in faults if affected_by(fault) is None]
+    for name, start_s, healed_s in reversed(periods):
         end_s = None if healed_s is None else healed_s + recovery_s
         if end_s is None or at_s <= end_s:
             why = "after a fault, and was restarted as its restart policy demands"
-            return excused(RESTART_POLICY, why, start_s, end_s)
+            return excused(RESTART_POLICY, why, name, start_s, end_s)
     return None
 
 

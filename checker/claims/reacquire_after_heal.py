@@ -1,14 +1,11 @@
 """Checks that clients can use the lock again once the faults are healed. Part of `available` and of `recovery`.
 
-1. Calls must not keep failing on a healthy service for longer than the recovery bound. Some libraries raise an
-   exception to refuse a call. So a failed acquire counts only while no known grant can be in force, and a failed
-   release only while its own grant is in force.
-2. In the final phase, a client that tries to acquire a key must succeed once all earlier grants have certainly ended.
-3. A call must not hang on a healthy service. If a fault or the machine may explain a hang (`checker.claims.hangs`),
+1. In the final phase, a client that tries to acquire a key must succeed once all earlier grants have certainly ended.
+2. A call must not hang on a healthy service. If a fault or the machine may explain a hang (`checker.claims.hangs`),
    the result is `unknown`: only the client's replacement was seen to work.
 
-The result is also `unknown` if the history ends while calls are failing, before the bound has passed. If no acquire or
-no release ever succeeded, the adapter is probably wrong; the default minimums of `coverage` report that.
+`checker.service` judges calls that keep failing. If no acquire or no release ever succeeded, the adapter is probably
+wrong; the default minimums of `coverage` report that.
 """
 
 from __future__ import annotations
@@ -17,11 +14,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
-from itertools import groupby, takewhile
+from itertools import takewhile
 
-from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
+from checker.bounds import FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
 from checker.claims import hangs, waits
-from checker.claims.holder_lookup import Holders
 from checker.claims.possible_holds import Span, by_period, spans_of_key
 from checker.error_reasons import EXPECTED, Reason
 from checker.explain.finding_messages import FindingBuilder
@@ -40,8 +36,6 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 #: Outcomes that the workload or the testbed caused.
 _STAGED = (Reason.STAGED, Reason.CANCELLED, Reason.STEPPED_DOWN)
-#: After these, a library's process may be replaced.
-_OF_PROCESS = (Reason.NO_ANSWER, Reason.ENDED, Reason.RAISED)
 
 
 def patience_ns(promises: Promises, lease_ns: int) -> int:
@@ -59,7 +53,7 @@ def add(
     options: Options,
     keys: Iterable[str],
 ) -> ClaimResult:
-    """Return `result` with at most one new finding per key, for repeated failures, a hung call or a stuck lock."""
+    """Return `result` with at most one new finding per key, for a hung call or a stuck lock."""
     worked = {one.f for one in history.operations if one.outcome == "ok"}
     if "acquire" not in worked:
         return result
@@ -72,7 +66,7 @@ def add(
         if name not in reported and any(one.outcome != "ok" for one in history.by_key[name]):
             key = _Key(claim, history.by_key[name], narrator, time, options)
             # A hang on a key that does not recover is no problem of its own.
-            found = [*key.failing(worked), *key.unrecovered(exempted)] or list(key.hung())
+            found = list(key.unrecovered(exempted)) or list(key.hung())
             findings += sorted(found, key=_violations_first)[:1]
     plain = (one for one in history.operations if one.f == "release" and not one.value.get("raises"))
     if "release" not in worked and any(one.reason is Reason.RAISED for one in plain):
@@ -118,91 +112,8 @@ class _Key:
     def _spans(self) -> Sequence[Span]:
         return spans_of_key(self._operations, self._time, self._late_s_max)
 
-    @cached_property
-    def _known_holds(self) -> IntervalIndex[Span]:
-        return by_period(span for span in self._spans if span.by.outcome == "ok")
-
     def _acquires(self, after: int = -1) -> list[Operation]:
         return [one for one in self._operations if one.index > after and one.f == "acquire" and _counts(one)]
-
-    def failing(self, worked: set[str]) -> Iterator[Finding]:
-        """Yield findings for calls that kept failing without a fault, for each client and for all clients together.
-
-        `worked` has the names of the operations that succeeded at least once. Releases are checked only if it includes
-        "release".
-        """
-        in_outage = self._calm.in_outage
-        unsuccessful = (one for one in self._operations if one.outcome != "ok" and one.index not in in_outage)
-        unexplained = {one.index for one in unsuccessful if not self._calm.during(one) and _failed(one)}
-        if len(unexplained) < FAILURES_MIN:
-            return
-        for calls in (self._acquires(), self._releases() if "release" in worked else []):
-            for series in (calls, *self._by_client(calls)):
-                streak: list[Operation] = []
-                for one in series:
-                    if one.index in unexplained:
-                        streak.append(one)
-                    elif streak and not _failed(one):
-                        yield from self._streak(streak, ended=True)
-                        streak = []
-                yield from self._streak(streak, ended=False)
-
-    def _releases(self) -> list[Operation]:
-        """Return the first release of each grant, if it succeeded or ended while the grant was certainly in force."""
-        if not any(one.f == "release" and _failed(one) for one in self._operations):
-            return []
-        terms = self._exemptions.terms
-        holders = Holders(self._operations, terms)
-        found = []
-        for hold in holders.holds:
-            release = next((one for one in holders.uses(hold) if one.f == "release"), None)
-            until, _ = hold._replace(given_up=terms.ends(holders.grant(hold))).over(hold.asked)
-            if release is not None and _counts(release) and (release.outcome == "ok" or release.last_time < until):
-                found.append(release)
-        return found
-
-    def _streak(self, calls: Sequence[Operation], *, ended: bool) -> Iterator[Finding]:
-        if len(calls) < FAILURES_MIN or (ended and calls[-1].last_time - calls[0].invoke.time < self._bound_ns):
-            return
-        # Each fault may break the client's connection again, so the bound starts again after it.
-        quiet: list[list[Operation]] = []
-        for one in calls:
-            if not quiet or self._calm.during(one, quiet[-1][-1].invoke.time):
-                quiet.append([])
-            quiet[-1].append(one)
-        for part in map(self._without_restarts, quiet):
-            certain = [one for one in part if one.f == "release" or self._blocker(one) is None]
-            if len(certain) < FAILURES_MIN or len(self._by_client(certain)) == len(certain):
-                continue
-            first, last = part[0], certain[-1]
-            # Other clients may have been served meanwhile.
-            what = f"{last.f} of {self._narrator.who(last)}" if len(self._by_client(part)) == 1 else last.f
-            headline = f"every {what} failed {_period(first, last)} although no fault was active: {last.error}"
-            roles = [(first, "the first failure"), (last, f"the last of {len(part):,} failures")]
-            # Clients retry, so their own stalls do not explain failures.
-            start, end = first.invoke.time, last.last_time
-            if end - start - self._time.suspected_ns(last, start, end) >= self._bound_ns:
-                yield self._finding(Verdict.INVALID, "keeps-failing", headline, roles)
-            elif not ended and not self._retested(last):
-                headline += f"; the history ends before the {self._bound_ns / NANOSECONDS:g} s allowed for recovery"
-                yield self._finding(Verdict.UNKNOWN, "unrecovered", headline, roles)
-
-    def _without_restarts(self, failures: Sequence[Operation]) -> list[Operation]:
-        """Drop the calls that failed only because the harness was still replacing a library's process."""
-        kept: list[Operation] = []
-        for unsent, group in groupby(failures, lambda one: one.reason is Reason.NOT_CONNECTED):
-            calls = list(group)
-            replaced = unsent and bool(kept) and kept[-1].reason in _OF_PROCESS
-            if not replaced or calls[-1].last_time - calls[0].invoke.time >= self._bound_ns:
-                kept += calls
-        return kept
-
-    def _retested(self, failure: Operation) -> bool:
-        """Return whether `failure` preceded the final phase, and the same function succeeded in that phase."""
-        final = self._exemptions.timeline.final
-        if final is None or failure.index > final:
-            return False
-        return any(one.index > final and one.f == failure.f and one.outcome == "ok" for one in self._operations)
 
     def unrecovered(self, exempted: Counter[str]) -> Iterator[Finding]:
         """Yield a finding for each client that could not acquire the key in the final phase.
@@ -307,9 +218,6 @@ class _Key:
         """Return the grant that must end before another client can acquire; None if a permit is still free."""
         permits = self._exemptions.promises.permits
         return sorted(spans, key=lambda span: span.end)[-permits] if len(spans) >= permits else None
-
-    def _blocker(self, call: Operation) -> Span | None:
-        return self._last_holder(self._known_holds.overlapping(call.invoke.time, call.last_time))
 
     def _by_client(self, calls: Sequence[Operation]) -> list[list[Operation]]:
         found: dict[int, list[Operation]] = {}

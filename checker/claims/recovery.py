@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Set
 
+from checker.claims import node_exits
+from checker.history import OPEN, History
 from checker.timeline import Ready, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -37,6 +39,15 @@ def check(
     verdict = Verdict.INVALID if too_many else result.verdict
     numbers = {**result.numbers, "leader_changes": changes, "leader_changes_max": leader_changes_max}
     return ClaimResult(verdict, (*too_many, *result.findings), numbers, result.judged)
+
+
+def accounted_for(history: History, timeline: Timeline) -> set[str]:
+    """Return the nodes that need no probe: they have exited for good, or have granted a lock since the last fault."""
+    healed = max((OPEN if fault.end is None else fault.end for fault in timeline.faults), default=-1)
+    grants = (call for call in history.operations if (call.f, call.outcome) == ("acquire", "ok"))
+    serving = {call.node for call in grants if call.node and call.index > healed}
+    exits = (event.value or {} for event in node_exits.exits(history.events))
+    return serving | {one["node"] for one in exits if not one.get("restarted")}
 
 
 def _too_many_changes(changes: int, changes_max: int) -> Finding:

@@ -1,4 +1,4 @@
-"""The one record of a wait for service that ran out. `checker.claims.outages` judges it, and no waiter does.
+"""The one record of a wait for service that ran out. `checker.service` judges it, and no waiter does.
 
 A walk of faults, its roll call and the final phase write it as an event. The calls of a step with `must_serve` are
 their own record, and so are those of a story's step that ran out of time for what it `needs`.
@@ -15,9 +15,8 @@ from checker import story
 from checker.error_reasons import HELD, NOT_HELD, STEPPED_DOWN, UNABLE
 from checker.history import NEMESIS, Event, History, Operation
 
-#: The event's name says what was owed: service by any node outside a fault; by each healed node or client; nothing,
-#: since a correct cluster need not serve under that fault.
-NO_FAILOVER, NO_RECOVERY, NO_SERVICE = "no-failover", "no-recovery", "no-service"
+#: The event's name says what was owed: service by any node outside a fault; by each healed node or client.
+NO_FAILOVER, NO_RECOVERY = "no-failover", "no-recovery"
 #: The step of the final acquires of fresh keys. Each key is tried once, so only their whole wait can be judged.
 SERVICE_CHECK = "service-check"
 
@@ -26,7 +25,8 @@ class Wait(msgspec.Struct, frozen=True, omit_defaults=True):
     """The event's value: `call` did not work for the last `ms`, at these `nodes` or only for their `clients`.
 
     During a fault of some `kind`, `nodes` are its targets, and all others were asked. `without` has nodes that a fault
-    kept out meanwhile. With `again`, the same wait had just run out, and was repeated without load.
+    kept out meanwhile. With `again`, the same wait had just run out, and was repeated without load. With
+    `after_swap`, a node that had been away may not have rejoined before the fault began.
     """
 
     ms: int
@@ -36,6 +36,7 @@ class Wait(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: str | None = None
     without: tuple[str, ...] = ()
     again: bool = False
+    after_swap: bool = False
 
     def to_value(self) -> dict[str, object]:
         return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, object])

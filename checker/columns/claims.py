@@ -29,6 +29,7 @@ from checker.claims import (
 )
 from checker.columns import sweep as column_sweep
 from checker.columns.cross_key_tokens import Locks
+from checker.columns.failing_series import may_have_outage
 from checker.columns.key_batches import SHORT, suspects
 from checker.columns.table import (
     ACQUIRE,
@@ -47,7 +48,6 @@ from checker.columns.table import (
     Mask,
     UnsupportedHistoryError,
 )
-from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.clock_shifts import declared_shifts
 from checker.lock import cross_grant_constraints as together
@@ -56,7 +56,7 @@ from checker.lock.grant_intervals import LeaseTerms
 from checker.operations import OPEN, Operation
 from checker.options import Options
 from checker.parallel import in_processes
-from checker.timeline import NANOSECONDS, Timeline
+from checker.timeline import Timeline
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 
 #: The keys are split into this many tasks per process, because some tasks take longer than others.
@@ -83,12 +83,8 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():
             raise UnsupportedHistoryError("an acquire of the final phase did not succeed")
-    if recovery.CLAIM in wanted:
-        unknown = columns.operations(np.flatnonzero(columns.outcome == INFO))
-        if any(call.reason is Reason.RAISED for call in unknown):
-            raise UnsupportedHistoryError("exceptions may show an outage")
-        if _longest_silence_ns(columns, timeline.clients) >= options.recovery_s_max * NANOSECONDS:
-            raise UnsupportedHistoryError("timeouts may show an outage")
+    if recovery.CLAIM in wanted and may_have_outage(columns, timeline.clients, options):
+        raise UnsupportedHistoryError("unsuccessful calls may be an outage")
     narrator = FindingBuilder(timeline)
     found = coverage.measured(
         operations=int((columns.outcome != INFO).sum()),
@@ -124,22 +120,6 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         unexplained = np.flatnonzero((columns.outcome != OK) & (columns.error == 0))
         warnings += (*run_warnings.skipped(columns.others), *run_warnings.exceptions(columns.operations(unexplained)))
     return Results(claims, outcomes, found, 0.0, warnings)
-
-
-def _longest_silence_ns(columns: Columns, clients: int | None) -> int:
-    """Return an upper bound (ns) on how long one client's renewals, or its releases, went unanswered in a row."""
-    longest = 0
-    for function in (RENEW, RELEASE):
-        rows = np.flatnonzero(columns.f == function)
-        if not clients:  # any answer may have gone to another client
-            rows = rows[columns.outcome[rows] == INFO]
-        callers = columns.process[rows] % (clients or 1)
-        for caller in np.unique(callers[columns.outcome[rows] == INFO]):
-            own = rows[callers == caller]
-            unknown = np.flatnonzero(columns.outcome[own] == INFO)
-            for series in np.split(own[unknown], np.flatnonzero(np.diff(unknown) > 1) + 1):
-                longest = max(longest, int(columns.completed[series].max() - columns.invoked[series[0]]))
-    return longest
 
 
 def check_linearizable(

@@ -33,8 +33,9 @@ from checker.bounds import (
     SLOW_TRIPS_MIN,
 )
 from checker.error_reasons import Reason
-from checker.faults.exemptions import SLOW_REQUESTS, STARVATION, Exemptions, doubted
+from checker.faults.exemptions import Exemptions
 from checker.faults.faults_during_calls import FaultWindows
+from checker.faults.threats import SLOW_REQUESTS, STARVATION, doubted
 from checker.history import Operation
 from checker.intervals import Interval, IntervalIndex, Postponements, between, indexed
 from checker.operations import refused, setup_ns

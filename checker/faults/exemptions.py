@@ -1,6 +1,7 @@
 """Decides, for all claims, when a fault can have ended a grant or kept it alive. See `fencepost docs checker`.
 
-A fault exempts a grant only if it could have ended it under the lock's promises:
+A fault exempts a grant only if it could have ended it under the lock's promises. Each rule is the function of its
+name, the first two in `checker.faults.causes`:
 
 1. *Reach.* It destroyed state that the lock does not promise to keep. Or the lock depends on a live client, and the
    history shows that this holder could not be served (`checker.faults.client_contact`).
@@ -13,6 +14,7 @@ A fault exempts a grant only if it could have ended it under the lock's promises
 5. *Loss.* The holder's server did not honour the grant afterwards. A grant that it did honour had not ended.
 6. *Write.* The acquire did not write to the lock afterwards. If it did, and reported success, it held the lock then.
 7. *Witness.* Nothing shows that the grant or its session outlived a rival's grant (`checker.faults.session_evidence`).
+8. *Age.* A lease or session that the acquire has started does not expire before its timeout, even without a renewal.
 
 An explanation that is possible but lacks evidence, such as CPU starvation, is a *doubt*. What only a doubt explains is
 `unknown`.
@@ -23,119 +25,45 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import cached_property
-from typing import NamedTuple
 
-from checker.bounds import DETECTION_NS, GRACE_NS, RECOVERY_NS, SETTLE_NS
-from checker.faults.client_contact import NO_QUORUM, Contact, Interruption, silences
+from checker.bounds import GRACE_NS, RECOVERY_NS, SETTLE_NS
+from checker.faults.causes import RENEWED_WITH_LEFT as RENEWED_WITH_LEFT
+from checker.faults.causes import SESSION_NS, Causes
+from checker.faults.causes import latest_expiry_ns as latest_expiry_ns
+from checker.faults.causes import lifetime_ns as lifetime_ns
 from checker.faults.clock_shifts import CLOCK_ERROR as CLOCK_ERROR
 from checker.faults.clock_shifts import Shift, declared_shifts
 from checker.faults.clock_shifts import broken_assumption as broken_assumption
-from checker.faults.fault_scope import CLOCKS, FOREVER, PEER_OUTAGE, Impact, Impacts, nanoseconds
+from checker.faults.fault_scope import FOREVER, Impact, Impacts, nanoseconds
 from checker.faults.grant_evidence import KeyEvidence, completed
 from checker.faults.known_limits import (
-    CLIENT_CLOCK,
     CLOSED,
-    FAILOVER,
-    POWER_LOSS,
-    RESTART,
     SERVER_CLOCK,
-    SERVER_LOSS,
     STATE_LOSSES,
 )
+from checker.faults.rules import Rule
 from checker.faults.session_evidence import SAFE_SILENCE, SessionEvidence, Sign, Source
+from checker.faults.threats import (
+    BLIND_RELEASE,
+    HONOURED,
+    LAGGING_NODE,
+    LATE_LOSS,
+    LATE_WRITE,
+    OTHER_CLOCK,
+    UNCERTAIN_CAUSES,
+)
+from checker.faults.threats import STARVATION as STARVATION
+from checker.faults.threats import Threat as Threat
+from checker.faults.threats import doubted as doubted
 from checker.faults.tolerated_faults import ToleratedFaults
-from checker.intervals import IntervalIndex, Postponements, between, indexed
+from checker.intervals import IntervalIndex, Postponements, indexed
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
 from checker.operations import OPEN, Operation
 from checker.options import Writes
 from checker.promises import EVERYTHING, Promises
-from checker.timeline import NANOSECONDS, Timeline
-from checker.verdict import ClaimResult, Excused, Finding, Verdict
-
-#: Libraries renew a lease or a session with at least this share of it left.
-RENEWED_WITH_LEFT = 0.25
-#: How long a session may outlive its client unless the lock declares `session_timeout_s`.
-SESSION_NS = 30 * NANOSECONDS
-
-#: The kinds of doubt, as `data["kind"]` of a finding.
-STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
-SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
-HONOURED, LATE_WRITE = "honoured", "late-write"
-NO_EXPIRY, OTHER_CLOCK = "no-expiry", "other-clock"
-LAGGING_NODE, BLIND_RELEASE, SLEEPING_WAITER = "lagging-node", "blind-release", "sleeping-waiter"
-#: A finding gets the first doubt that explains it, so starvation is named only if nothing else does.
-UNCERTAIN_CAUSES = {
-    HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
-    " wrong; if a release succeeds even without the lock, list `answers` as unpromised",
-    LAGGING_NODE: "a node refused the lock until the first holder released it, so both held it unless that node was"
-    " lagging; ask it repeatedly before that release",
-    BLIND_RELEASE: "the lock stayed taken until the first holder released it, so either both held it, or that release"
-    " freed the lock of an acquire that had got no answer",
-    LATE_WRITE: "an acquire wrote to the server after a fault and then succeeded, so both held the lock if that write"
-    " was to the lock; let the adapter's `release` or `held` report a lost lock",
-    LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
-    SHORT_SESSION: "a fault explains the lost lock only if the session timeout is shorter than the lease; declare the"
-    " promise session_timeout_s",
-    OTHER_SERVER: "a fault explains the lost lock only if the holder was not connected to its assigned server; if it"
-    " always is, declare the promise connects_to: assigned",
-    UNSEEN_FAILOVER: "only a failover would explain the lost lock, and none was seen; add a `leader` probe or, if the"
-    " servers are independent, add failover to the promise `survives`",
-    OTHER_CLOCK: "the clock jump explains this only if a server that neither led nor was called can end a lease; repeat"
-    " the run without the jump",
-    NO_EXPIRY: "a fault may have undone a release, but without an expiry that cannot be told from a stuck lock",
-    SLEEPING_WAITER: "its fault had long healed and its node served others, so it has probably missed the release; a"
-    " wait beyond assumptions.recovery decides that",
-    SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat with less running beside it",
-    STARVATION: "CPU starvation may explain this result; repeat the run with less running beside it",
-}
-
-
-class Threat(NamedTuple):
-    """A fault or other event that may end a grant at some time from `start` to `end` (ns).
-
-    If `sure` is set, it certainly ends the grants that it affects. `doubt`, if set, says why it is unproven as a cause.
-    `resumed` is when the service was next seen to work, if a restart may have outlasted `end`. For a clock
-    that was set back, it is when it had caught up.
-    """
-
-    start: int
-    end: int
-    reason: str
-    sure: bool = False
-    doubt: str | None = None
-    resumed: int = 0
-    #: It cannot end a grant that was reported later.
-    granted_by: int = FOREVER
-
-    def excuse(self, message: str, calls: Sequence[Operation]) -> Excused:
-        """Return the record that this explains a violation by these calls."""
-        return Excused(
-            limit=self.reason,
-            message=message,
-            key=calls[-1].key,
-            events=tuple(sorted({call.index for call in calls})),
-            first_s=min(call.invoke.time for call in calls) / NANOSECONDS,
-            last_s=max(call.last_time for call in calls) / NANOSECONDS,
-            start_s=self.start / NANOSECONDS,
-            end_s=None if self.end >= FOREVER else max(self.start, self.end) / NANOSECONDS,
-        )
-
-
-def lifetime_ns(promises: Promises, lease_ns: int | None) -> int:
-    """Return how long (ns) a grant may last once its client stops renewing its lease or session."""
-    if promises.lease == "session":
-        declared = promises.session_timeout_s
-        return SESSION_NS if declared is None else nanoseconds(declared)
-    if promises.lease == "renewed":
-        return lease_ns or SESSION_NS
-    return FOREVER if promises.lease == "never" or lease_ns is None else lease_ns
-
-
-def latest_expiry_ns(promises: Promises, lease_ns: int | None) -> int:
-    """Return `lifetime_ns`, extended for a server that ends leases late."""
-    life = lifetime_ns(promises, lease_ns)
-    return life if promises.expiry_factor is None else min(FOREVER, round(life * promises.expiry_factor))
+from checker.timeline import Timeline
+from checker.verdict import ClaimResult, Finding, Verdict
 
 
 class Exemptions:
@@ -169,7 +97,6 @@ class Exemptions:
         local = promises.session_timeout_s is None and any("lock_file" in one for one in timeline.details.values())
         self.ends_with_process = promises.lease == "session" and local
         self._connected = promises.lease == "renewed" or (promises.lease == "session" and not local)
-        self._by_client: dict[tuple[int, str | None, int | None] | None, IntervalIndex[Threat]] = {}
         self._by_grant: dict[int, list[Threat]] = {}
         nests_until = 0 if abandons else OPEN if timeline.final is None else timeline.final
         self.terms = self.strict = LeaseTerms(clock_error, promises.lease != "ends", nests_until=nests_until)
@@ -203,8 +130,8 @@ class Exemptions:
         return replace(self.timeline, faults=tuple(faults))
 
     @cached_property
-    def _contact(self) -> Contact:
-        return Contact(self.impacts, self.timeline, self._operations, pinned=self.promises.connects_to == "assigned")
+    def _causes(self) -> Causes:
+        return Causes(self.tolerated, self.elections, needs_contact=self._connected, fails_over=self._fails_over)
 
     @cached_property
     def _sessions(self) -> SessionEvidence:
@@ -235,21 +162,19 @@ class Exemptions:
         """Return the fault that may have ended the grant by the time `by` (ns); None if none can have."""
         return next((one for one in self._of(grant) if one.doubt is None and one.start <= by), None)
 
+    def is_held(self, key: str, start: int, end: int) -> bool:
+        """Return whether one grant of the key was in force from `start` to `end` (ns), as its release confirmed."""
+        evidence = self._keys[key]
+        return any(completed(grant) <= start and end <= evidence.released(grant) < FOREVER for grant in evidence.grants)
+
     def outlived_rival(self, grant: Operation) -> Sign | None:
         """Return the sign that a grant had not expired when a rival got its key; None without a rival or a sign."""
         rival = self._keys[grant.key].rival(grant) if self._connected else None
         return None if rival is None else self._sessions.after(grant, completed(rival))
 
-    def would_exempt(self, grant: Operation, time: int) -> Threat | None:
-        """Return the fault that would exempt a second holder at `time` (ns), had the grant been gone by then."""
-        threat = self.ended_by(grant, time)
-        if threat is None or _loses_state(threat):
-            return threat
-        return None if self._sessions.session_outlived(grant, time) else threat
-
     def silence_ns(self, threat: Threat, grant: Operation) -> int:
         """Return for how long a lost contact kept the grant's holder from its servers."""
-        return max(threat.end, threat.resumed) - threat.start + self._margin_ns(grant)
+        return max(threat.end, threat.resumed) - threat.start + self._causes.size_ns(grant)
 
     def feared_lost(self, grant: Operation, time: int) -> Threat | None:
         """Return why a holder may take its grant for lost at `time` (ns), if possible a cause that is not in doubt.
@@ -258,15 +183,15 @@ class Exemptions:
         """
         renewed = self._keys[grant.key].last_renewal(grant, time).invoke.time
         life = lifetime_ns(self.promises, grant.lease_ns)
-        margin = 0 if life == FOREVER else self._margin_ns(grant)
+        margin = 0 if life == FOREVER else self._causes.size_ns(grant)
         if self.promises.lease == "ends" and time >= renewed + life - margin:
-            return Threat(renewed + life - margin, time, "its lease ran out")
+            return Threat(renewed + life - margin, time, "its lease ran out", fault="the end of its lease")
         since = max(self._granted_from(grant), time - min(life, SESSION_NS) - SETTLE_NS)
         for one in self.impacts.affecting(grant, since, time):
             reached = self._may_delay(one, grant) or self.promises.connects_to != "assigned"
             if reached and one.kind != "client-kill":  # that ended an earlier process
-                return Threat(one.start, time, one.kind)
-        threats = (threat for threat in self._of(grant) if threat.start <= time)
+                return Threat(one.start, time, one.kind, fault=one.name)
+        threats = (threat for threat in self._of(grant) if min(threat.start, threat.end) <= time)
         return min(threats, key=lambda threat: threat.doubt is not None, default=None)
 
     def ended_by_clock(self, threat: Threat, calls: Sequence[Operation]) -> Threat | None:
@@ -281,7 +206,7 @@ class Exemptions:
             if grant.f not in ("acquire", "renew") or grant.outcome != "ok" or grant.invoke.time > threat.end:
                 continue
             signs = [call for call in calls if call is not grant and call.end > grant.index]
-            if not signs or (grant.f == "acquire" and not self._bounded(jump, grant)):
+            if not signs or (grant.f == "acquire" and not self._bound(jump, grant)):
                 continue
             shifts, left_ns = self._shortening(grant, max(signs, key=completed), involved)
             near = [shift for shift in shifts if involved is None or shift.nodes & involved]
@@ -296,7 +221,7 @@ class Exemptions:
         renewal = self._keys[grant.key].last_renewal(grant, sign.invoke.time)
         lost_by = sign.last_time
         if self._connected:
-            left_ns = self._margin_ns(grant)
+            left_ns = self._causes.size_ns(grant)
         elif self.promises.lease == "ends":
             lease_ns = int((renewal.lease_ns or 0) * (1 - self.strict.clock_error))
             left_ns = renewal.invoke.time + lease_ns - lost_by
@@ -320,14 +245,10 @@ class Exemptions:
 
     def to_all_state(self) -> Iterator[Threat]:
         """Yield the unpromised events that put more than grants at risk: also tokens, releases and queues."""
-        for one in self.impacts.all:
-            # If all servers restart, none is left to take over, so that is no failover.
-            loss = self._power_loss if one.restarts and self._hits_all(one) else self._server_loss
-            if threat := loss(one):
-                yield from self._at_transitions(threat, one)
-        yield from self._failovers()
+        yield from self._causes.of_all_state()
         for shift in self.shifts.since(0):
-            yield Threat(shift.start, shift.end, SERVER_CLOCK, sure=True, resumed=shift.end + shift.size_ns)
+            threat = Threat(shift.start, shift.end, SERVER_CLOCK, sure=True, resumed=shift.end + shift.size_ns)
+            yield threat._replace(rule=Rule.WALL_CLOCK, fault=shift.fault.describe())
 
     def expires_by(self, last: Operation, since: int, life_ns: int) -> int:
         """Return the time (ns) by which a lease of `life_ns` that began at `since` has certainly expired.
@@ -387,31 +308,58 @@ class Exemptions:
         return self._by_grant[grant.index]
 
     def _threats_to(self, grant: Operation) -> Iterator[Threat]:
-        until = honoured = written = None
-        for threat in self._threats_to_client(grant).since(self._granted_from(grant)):
+        until = None
+        for reaching in self._order(self._causes.reach(grant), grant):
             if until is None:
                 until = self._keys[grant.key].released(grant)
-            if threat.start > until:
+            if reaching.start > until:
                 return
-            if completed(grant) > threat.granted_by or (bounded := self._bounded(threat, grant)) is None:
+            if (bounded := self._bound(reaching, grant)) is None:
                 continue
-            if honoured is None or written is None:
-                honoured = self._honoured_until(grant) if self._connected else (-FOREVER, -FOREVER)
-                written = self._written_until(grant) if self._connected else (-FOREVER, -FOREVER)
-            parts = (
-                late for part in self._witnessed(bounded, grant) for late in _not_before(part, *honoured, HONOURED)
-            )
-            for one in (later for part in parts for later in _not_before(part, *written, LATE_WRITE)):
-                yield one
-                if one.doubt is None:
-                    until = min(until, one.start)
+            threats: Iterable[Threat] = [bounded._replace(start=self._age(reaching, grant))]
+            if self._connected and not bounded.loses_state:
+                for rule in (self._witness, self._loss, self._write):
+                    threats = [left for threat in threats for left in rule(threat, grant)]
+            for threat in threats:
+                yield threat
+                if threat.doubt is None:
+                    until = min(until, threat.start)
 
-    def _witnessed(self, threat: Threat, grant: Operation) -> Iterable[Threat]:
-        """Return the threat, unless the grant lasted until its release, and not before its session was last alive.
+    def _order(self, threats: IntervalIndex[Threat], grant: Operation) -> Iterator[Threat]:
+        """Rule 3: yield the threats that were not over before the lock was granted."""
+        return (one for one in threats.since(self._granted_from(grant)) if completed(grant) <= one.granted_by)
+
+    def _age(self, threat: Threat, grant: Operation) -> int:
+        """Rule 8: return from when (ns) the threat can end the grant. A lost contact only lets it expire."""
+        if threat.rule is not Rule.LOST_CONTACT:
+            return threat.start
+        return max(threat.start, grant.invoke.time + self._shortest_life_ns(grant))
+
+    def _shortest_life_ns(self, grant: Operation) -> int:
+        """Return for how long (ns) after its acquire a grant lasts without any renewal."""
+        promises = self.promises
+        timeout_ns = grant.lease_ns if promises.lease == "renewed" else nanoseconds(promises.session_timeout_s or 0)
+        life_ns = round((timeout_ns or 0) * (1 - self.strict.clock_error))
+        if promises.session == "per-connection":
+            # The acquire renews the session, but a follower tells its leader that only with its next heartbeat.
+            return round(life_ns * SAFE_SILENCE)
+        has_own_timer = promises.session == "per-lock" or (promises.session is None and promises.lease == "renewed")
+        return life_ns if has_own_timer else 0  # a shared session may have been about to expire
+
+    def _loss(self, threat: Threat, grant: Operation) -> Iterable[Threat]:
+        """Rule 5: return the threat, but not before the holder's server last honoured the grant."""
+        return _not_before(threat, *self._honoured_until(grant), HONOURED)
+
+    def _write(self, threat: Threat, grant: Operation) -> Iterable[Threat]:
+        """Rule 6: return the threat, but not before the acquire last wrote to the lock."""
+        return _not_before(threat, *self._written_until(grant), LATE_WRITE)
+
+    def _witness(self, threat: Threat, grant: Operation) -> Iterable[Threat]:
+        """Rule 7: return the threat, unless the grant lasted until its release, and not while its session was alive.
 
         A proof that a lagging node could explain outweighs only a threat that is unlikely to have ended the grant.
         """
-        if (sign := self.outlived_rival(grant)) is None or _loses_state(threat):
+        if (sign := self.outlived_rival(grant)) is None:
             return [threat]
         if sign.proof.ambiguous:
             return [threat] if threat.sure else _not_before(threat, 0, sign.proof.alive_at, BLIND_RELEASE)
@@ -420,156 +368,7 @@ class Exemptions:
         return [threat] if threat.sure else _not_before(threat, 0, sign.proof.alive_at, LAGGING_NODE)
 
     def _is_brief(self, threat: Threat, grant: Operation) -> bool:
-        return self.silence_ns(threat, grant) < SAFE_SILENCE * self._margin_ns(grant) / RENEWED_WITH_LEFT
-
-    def _threats_to_client(self, grant: Operation) -> IntervalIndex[Threat]:
-        client = (self.impacts.client(grant), grant.node, grant.lease_ns) if self._connected else None
-        if client not in self._by_client:
-            threats = [*self._state_losses(), *(self._contact_losses(grant) if self._connected else ())]
-            self._by_client[client] = IntervalIndex(threats, lambda one: (one.start, one.end))
-        return self._by_client[client]
-
-    def _state_losses(self) -> Iterator[Threat]:
-        """Yield the events that the lock does not promise to survive."""
-        for one in self.impacts.all:
-            if threat := self._restart(one) or self._power_loss(one) or self._server_loss(one):
-                yield from self._at_transitions(threat, one)
-        yield from self._failovers()
-
-    def _at_transitions(self, threat: Threat, fault: Impact) -> Iterator[Threat]:
-        return (threat._replace(start=start, end=end) for start, end in self.tolerated.transitions(fault, threat.end))
-
-    def _only_followers(self, one: Impact) -> bool:
-        return bool(self.timeline.leaders) and not one.quorum
-
-    def _restart(self, one: Impact) -> Threat | None:
-        if one.restarts and "restart" not in self.promises.survives and not self._only_followers(one):
-            return Threat(one.start, one.end, RESTART, sure=True)
-        return None
-
-    def _power_loss(self, one: Impact) -> Threat | None:
-        if one.kind == "power-cut" and self.promises.fsync == "deferred" and self._hits_all(one):
-            election_ns = SETTLE_NS if self.impacts.servers > 1 else 0
-            return Threat(one.start, one.end + election_ns, POWER_LOSS, sure=True)
-        return None
-
-    def _server_loss(self, one: Impact) -> Threat | None:
-        noticed = one.closes or min(one.lag, one.end - one.start) >= DETECTION_NS
-        if not (one.outage and noticed and self.impacts.servers > 1):
-            return None
-        survives = self.promises.survives
-        settled = one.end + SETTLE_NS
-        if "failover" not in survives and not self._only_followers(one) and self._may_fail_over(one):
-            return Threat(one.start, settled, self._loss_between(one.start, settled))
-        if "minority" not in survives:
-            # Without a known leader, a failover that the history does not show may end after the fault.
-            return Threat(one.start, one.end if self.timeline.leaders else settled, SERVER_LOSS)
-        if "failover" not in survives and not self.timeline.leaders and self._fails_over is None:
-            return Threat(one.start, settled, FAILOVER, doubt=UNSEEN_FAILOVER)
-        return None
-
-    def _failovers(self) -> Iterator[Threat]:
-        if "failover" not in self.promises.survives:
-            yield from (Threat(start, end, self._loss_between(start, end), sure=True) for start, end in self.elections)
-
-    def _loss_between(self, start: int, end: int) -> str:
-        """Return the reason for a lock that was lost with a leader: a failover only if another one was seen."""
-        return FAILOVER if len(self.impacts.leaders(start, end)) > 1 else SERVER_LOSS
-
-    def _hits_all(self, outage: Impact) -> bool:
-        return len(outage.nodes) >= self.impacts.servers
-
-    def _may_fail_over(self, outage: Impact) -> bool:
-        if not self.timeline.leaders:
-            return self._fails_over is True
-        return any(between(self.elections, outage.start, outage.end + SETTLE_NS, lambda election: election[1]))
-
-    @property
-    def _ends_on_disconnect(self) -> bool:
-        return self.promises.lease == "session" and self.promises.on_disconnect != "keeps"
-
-    @property
-    def _timeout_assumed(self) -> bool:
-        return self.promises.lease == "session" and self.promises.session_timeout_s is None
-
-    def _margin_ns(self, grant: Operation) -> int:
-        """Return the shortest loss of contact (ns) that can end the grant."""
-        life = lifetime_ns(self.promises, grant.lease_ns)
-        return round((min(life, grant.lease_ns or life) if self._timeout_assumed else life) * RENEWED_WITH_LEFT)
-
-    def _interruptions(
-        self, call: Operation, grant: Operation, start: int = 0, end: int = FOREVER
-    ) -> list[Interruption]:
-        return self._contact.interruptions(call, self._margin_ns(grant)).overlapping(start, end)
-
-    def _contact_losses(self, grant: Operation) -> Iterator[Threat]:
-        """Yield the causes that can have kept the grant's client from renewing its lease or session."""
-        promises, margin, interruptions = self.promises, self._margin_ns(grant), self._interruptions(grant, grant)
-        for one in self.impacts.affecting(grant):
-            if one.kind in CLOCKS and one.lag >= margin and one.clients is not None:
-                yield Threat(one.start, one.end, CLIENT_CLOCK)
-            elif one.kind == PEER_OUTAGE and one.end - one.start >= margin:
-                yield Threat(one.start + margin, one.end, NO_QUORUM, granted_by=one.heals)
-        for one, _, _ in interruptions:
-            if self._ends_on_disconnect and one.closes:
-                sure = "restart" not in promises.survives
-                yield Threat(one.start, one.end, CLOSED, sure, resumed=self._resumed([one]))
-        for start, end in silences((one.impact for one in interruptions), margin):
-            begun = between(interruptions, start, end, lambda one: one.impact.start)
-            causes = [one for one in begun if one.impact.lag >= margin]
-            sure = end - start >= margin / RENEWED_WITH_LEFT and any(
-                one.lag == FOREVER and (one.clients is not None or self.impacts.servers == 1) for one, _, _ in causes
-            )
-            longest = max(causes, key=lambda one: (one.impact.end - one.impact.start, one.reason != NO_QUORUM))
-            resumed, life = self._resumed(one.impact for one in causes), round(margin / RENEWED_WITH_LEFT)
-            down = self.impacts.servers > 1 and any(one.restarts and self._hits_all(one) for one, _, _ in causes)
-            if down and max(end, resumed) - start >= life:
-                # The servers may restore the grant, but its client has rightly given up, or waits long between retries.
-                sure, resumed = True, resumed + life
-            yield Threat(start + margin, end, longest.reason, sure, resumed=resumed)
-        yield from self._possible_contact_losses(grant)
-
-    def _resumed(self, faults: Iterable[Impact]) -> int:
-        return max((self._contact.resumed(one) for one in faults if one.restarts), default=0)
-
-    def _possible_contact_losses(self, grant: Operation) -> Iterator[Threat]:
-        """Yield the causes of a lost contact that the history neither shows nor rules out."""
-        promises, margin = self.promises, self._margin_ns(grant)
-        session = promises.lease == "session"
-        reached = [one.impact for one in self._interruptions(grant, grant)]
-        shortest = min(margin, DETECTION_NS) if self._timeout_assumed else margin
-        unstarved = silences(reached, shortest)
-        stalled = silences(reached, shortest, (*self.timeline.busy, *self.timeline.starved))
-        balanced = grant.node in self.timeline.entries
-        unknown = grant.node is None or balanced
-        # A session stays with one server. A renewal can go to any, unless the client must find the leader.
-        elsewhere = [
-            one
-            for one in self.impacts.affecting(grant)
-            if one.kind != PEER_OUTAGE and (promises.connects_to != "assigned" or unknown)
-            if session or unknown or (promises.connects_to == "any" and self._hits_leader(one))
-        ]
-        for one in elsewhere:
-            if (
-                self._ends_on_disconnect
-                and one.closes
-                and (
-                    self._hits_leader(one)
-                    or (balanced and not self.timeline.leaders)
-                    or "minority" not in promises.survives
-                )
-            ):
-                yield Threat(one.start, one.end, CLOSED, doubt=OTHER_SERVER)
-        for doubt, spans, needed in (
-            (SHORT_SESSION, unstarved if self._timeout_assumed else (), shortest),
-            (OTHER_SERVER, silences(elsewhere, margin), margin),
-            (STARVATION, sorted(set(stalled) - set(unstarved)), shortest),
-        ):
-            for start, end in spans:
-                yield Threat(start + needed, end, doubt, doubt=doubt)
-
-    def _hits_leader(self, one: Impact) -> bool:
-        return bool(one.nodes & self.impacts.leaders(one.start, one.end))
+        return self.silence_ns(threat, grant) < SAFE_SILENCE * self._causes.size_ns(grant) / RENEWED_WITH_LEFT
 
     def _honoured_until(self, grant: Operation) -> tuple[int, int]:
         """Return the last times (ns) at which the holder's server surely, and perhaps, honoured the grant; 0 if never.
@@ -581,7 +380,7 @@ class Exemptions:
         surely = perhaps = 0
         for call in self._keys[grant.key].confirmations(grant):
             end = completed(call)
-            met = self._interruptions(grant, grant, completed(grant), end)
+            met = self._causes.interruptions(grant, grant, completed(grant), end)
             apart = any(one.impact.start <= call.invoke.time and end <= one.impact.heals for one in met)
             connected = bool(met) and all(one.connected for one in met)
             if call.f == "renew" or (apart and connected):
@@ -617,10 +416,10 @@ class Exemptions:
 
     def _may_delay(self, one: Impact, call: Operation) -> bool:
         own = one.clients is not None or call.node in one.nodes or self.impacts.servers == 1
-        return own or one.quorum or self._hits_leader(one)
+        return own or one.quorum or self._causes.hits_leader(one)
 
-    def _bounded(self, threat: Threat, grant: Operation) -> Threat | None:
-        """Return `threat` if it can explain why the grant was lost; None if the grant was still held long afterwards.
+    def _bound(self, threat: Threat, grant: Operation) -> Threat | None:
+        """Rule 4: return the threat if it can explain the loss; None if the grant was still held long afterwards.
 
         If the history shows the loss only long after the threat, the cause is uncertain, and the result has `doubt`
         set.
@@ -646,10 +445,12 @@ class Exemptions:
         alive = [] if self.promises.several else list(key.seen_alive(grant, survived, lost, orphan_ends))
         if not all(self._disturbed(sign, grant) for sign in alive):
             return None
-        if lost <= bound or (threat.sure and not alive):
+        if lost <= bound:
             return threat
+        if threat.sure and not alive:
+            return threat if threat.loses_state else threat._replace(rule=Rule.SURE_LOSS)
         if self._connected and not self._is_brief(threat, grant) and self._sessions.has_ended(grant, survived):
-            return threat
+            return threat._replace(rule=Rule.SESSION_GONE)
         return threat._replace(doubt=threat.doubt or LATE_LOSS)
 
     def _disturbed(self, call: Operation, grant: Operation) -> bool:
@@ -658,7 +459,7 @@ class Exemptions:
         faults = self.impacts.affecting(call, *period)
         if not self._connected:
             return bool(faults)
-        return any(not one.outage for one in faults) or bool(self._interruptions(call, grant, *period))
+        return any(not one.outage for one in faults) or bool(self._causes.interruptions(call, grant, *period))
 
     @cached_property
     def _keys(self) -> dict[str, KeyEvidence]:
@@ -668,22 +469,8 @@ class Exemptions:
         return {key: KeyEvidence(operations) for key, operations in by_key.items()}
 
 
-def _loses_state(threat: Threat) -> bool:
-    return threat.reason in STATE_LOSSES or threat.reason == POWER_LOSS
-
-
 def _not_before(threat: Threat, surely: int, perhaps: int, doubt: str) -> Iterator[Threat]:
     """Yield the threat, which cannot have ended a grant that was `surely` or `perhaps` in force at a later time."""
-    if _loses_state(threat):
-        yield threat
-        return
     if max(threat.start, surely) < perhaps:
         yield threat._replace(start=max(threat.start, surely), doubt=threat.doubt or doubt)
     yield threat._replace(start=max(threat.start, surely, perhaps))
-
-
-def doubted(finding: Finding, doubt: str) -> Finding:
-    """Return the finding as `unknown`, because of one of the `UNCERTAIN_CAUSES`."""
-    headline, newline, rest = finding.message.partition("\n")
-    message = f"{headline}; {UNCERTAIN_CAUSES[doubt]}{newline}{rest}"
-    return replace(finding, verdict=Verdict.UNKNOWN, message=message, data={**finding.data, "kind": doubt})

@@ -78,6 +78,8 @@ class Impact(NamedTuple):
     wall_clock: bool = False
     #: Whether it hit a service that is not a node, such as a balancer.
     other_services: bool = False
+    #: The fault in words, with its ID and times.
+    name: str = ""
 
     @property
     def delivered(self) -> int:
@@ -176,6 +178,7 @@ class Impacts:
         vital = detail.get("outage") is True  # the nodes lost another service, which they may all need
         impact = Impact(kind, start, heals, end, touched, nodes, outage, vital, lag, closes, restarts, fault.cuts)
         return impact._replace(
+            name=fault.describe(),
             probed=bool(back),
             injected_at=self._injected.get(fault.id, OPEN),
             wall_clock=kind == "clock" and detail.get("clock") == "wall",

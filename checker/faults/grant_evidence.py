@@ -20,7 +20,7 @@ class KeyEvidence:
         self._operations = operations
         self._uses = calls_by_grant(operations)
         self._acquires = [one for one in operations if one.f == "acquire"]
-        self._grants = sorted((one for one in self._acquires if one.outcome == "ok"), key=lambda one: one.end)
+        self.grants = sorted((one for one in self._acquires if one.outcome == "ok"), key=lambda one: one.end)
         self._election = any(map(was_leading, operations))
 
     @cached_property
@@ -44,16 +44,16 @@ class KeyEvidence:
         """
         own = self._uses.get(grant.index, ())
         signs = list(filter(_reports_loss, own))
-        following = bisect_right(self._grants, grant.end, key=lambda one: one.end)
-        signs += self._grants[following : following + 1]
-        meanwhile = self._grants[bisect_right(self._grants, since, key=completed) : following]
+        following = bisect_right(self.grants, grant.end, key=lambda one: one.end)
+        signs += self.grants[following : following + 1]
+        meanwhile = self.grants[bisect_right(self.grants, since, key=completed) : following]
         signs += [one for one in meanwhile if one.process != grant.process and self._holds_at(one, grant.end)]
         return min(map(completed, signs), default=FOREVER)
 
     def rival(self, grant: Operation) -> Operation | None:
         """Return the next grant, if another caller got it before this one was released."""
-        following = bisect_right(self._grants, grant.end, key=lambda one: one.end)
-        rivals = (one for one in self._grants[following : following + 1] if one.process != grant.process)
+        following = bisect_right(self.grants, grant.end, key=lambda one: one.end)
+        rivals = (one for one in self.grants[following : following + 1] if one.process != grant.process)
         return next((one for one in rivals if self._holds_at(grant, one.end)), None)
 
     def _holds_at(self, grant: Operation, position: int) -> bool:
@@ -70,7 +70,7 @@ class KeyEvidence:
                 return
             sure = one.completion is not None and not (one.completion.value or {}).get(UNCONFIRMED)
             if one.f == "renew":
-                latest = self._grants[: bisect_right(self._grants, one.index, key=lambda one: one.end)][-1:]
+                latest = self.grants[: bisect_right(self.grants, one.index, key=lambda one: one.end)][-1:]
                 sure = sure and any(other is not grant and self._holds_at(other, one.end) for other in latest)
             if sure and not self._election and (confirms_hold(one) if one.f == LOST else one.outcome == "ok"):
                 yield one

@@ -4,15 +4,18 @@ A client whose call is open during a fault may have to notice that, back off and
 call until one recovery bound after its last delayed message. Short client pauses explain only their own length. Faults
 that touch nothing that the call needs explain one recovery bound together, however long they last or often they recur,
 and nothing while the call's node serves others.
+
+A waiter must wake sooner if it cannot have missed its fault (`_awake_by`), since it then has nothing left to notice.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker.bounds import LONG_NS, SETTLE_NS, SHORT_PAUSE_NS
-from checker.faults.exemptions import Exemptions
-from checker.faults.fault_scope import DELAYING_FAULTS, Impact
+from checker.bounds import BACKOFF_NS_MAX, LONG_NS, RECOVERY_NS, SETTLE_NS, SHORT_PAUSE_NS
+from checker.faults.exemptions import Exemptions, latest_expiry_ns
+from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS, FOREVER, Impact
+from checker.faults.traits import traits
 from checker.intervals import Interval
 from checker.operations import Operation
 
@@ -54,7 +57,39 @@ def waiting_since(call: Operation, faults: Sequence[Impact], exemptions: Exempti
     if all(fault.clients is not None and fault.kind in DELAYING_FAULTS for fault in faults):  # they lose nothing
         return max([call.invoke.time, *(fault.end + SETTLE_NS for fault in faults)])
     recovered = max(end for _, end in explained(call, faults, exemptions))
+    if call.last_time - call.invoke.time > BACKOFF_NS_MAX:  # a shorter call is explained either way, and most are
+        recovered = min(recovered, _awake_by(call, faults, exemptions))
     return max(recovered, call.invoke.time) if recovered < call.last_time else None
+
+
+def _awake_by(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> int:
+    """Return the time (ns) by which a waiter has recovered from these faults; FOREVER if only the bound tells.
+
+    It has then backed off, and any entry that it had lost track of has expired.
+    """
+    is_declared_slow = exemptions.recovery_ns > RECOVERY_NS
+    if is_declared_slow or any(map(_may_go_unnoticed, faults)):
+        return FOREVER
+    promises = exemptions.promises
+    # It may have a place in a queue or, unless the key was taken throughout, a grant whose reply it has missed.
+    queues = promises.lease in ("session", "renewed") or promises.fair
+    was_taken = exemptions.is_held(call.key, call.invoke.time, max(fault.delivered for fault in faults))
+    entry_ns = 0 if was_taken and not queues else latest_expiry_ns(promises, call.lease_ns)
+    return min(FOREVER, _reachable_since(call, faults, exemptions) + max(BACKOFF_NS_MAX, entry_ns))
+
+
+def _may_go_unnoticed(fault: Impact) -> bool:
+    """Return whether only a timeout tells a client of the fault, or the fault has moved its timers."""
+    is_silent = traits(fault.kind).closes and not fault.closes
+    return is_silent or fault.kind == "power-cut" or fault.kind in CLOCKS
+
+
+def _reachable_since(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> int:
+    """Return the time (ns) from which the service answered again, and a client that doubles its pauses had retried."""
+    healed = max(fault.end for fault in faults)
+    of_servers = [fault.end for fault in faults if fault.clients is None]
+    served = exemptions.tolerated.next_answer(call, max(of_servers)) if of_servers else healed
+    return max(served, healed + (healed - faults[0].start), *(fault.delivered for fault in faults))
 
 
 def overslept_since(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> int | None:
@@ -64,7 +99,6 @@ def overslept_since(call: Operation, faults: Sequence[Impact], exemptions: Exemp
     """
     if not faults:
         return None
-    healed = max(fault.end for fault in faults)
-    served = exemptions.tolerated.next_served(call.node, healed)
-    awake = max(served, healed + (healed - faults[0].start), *(fault.delivered for fault in faults)) + LONG_NS
+    served = exemptions.tolerated.next_served(call.node, max(fault.end for fault in faults))
+    awake = max(served, _reachable_since(call, faults, exemptions)) + LONG_NS
     return awake if awake < call.last_time else None

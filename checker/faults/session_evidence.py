@@ -87,10 +87,6 @@ class SessionEvidence:
         signs = [sign for sign in self._signs(grant, time) if sign.proof.alive_at > time]
         return max(signs, key=lambda sign: sign.proof.firm, default=None)
 
-    def session_outlived(self, grant: Operation, time: int) -> bool:
-        """Return whether the grant's session was alive after `time` (ns), by signs that do not need the grant."""
-        return any(sign.source is not Source.GRANT and sign.proof.alive_at > time for sign in self._signs(grant, time))
-
     def has_ended(self, grant: Operation, by: int) -> bool:
         """Return whether the last control lock before the grant was found gone, and not alive after `by` (ns)."""
         older = [calls for calls in self._control_calls[self._owner(grant)] if calls[0].ended <= grant.invoke.time]

@@ -10,9 +10,10 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from checker.faults.exemptions import UNCERTAIN_CAUSES, Exemptions
+from checker.faults.exemptions import Exemptions
 from checker.faults.grant_evidence import KeyEvidence
 from checker.faults.session_evidence import SessionEvidence, Sign, Source
+from checker.faults.threats import UNCERTAIN_CAUSES
 from checker.operations import Operation
 
 

@@ -24,7 +24,7 @@ from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, Impacts
 from checker.faults.traits import Topology, traits
 from checker.intervals import IntervalIndex, between, indexed
-from checker.operations import Operation, refused
+from checker.operations import LOST, Operation, refused
 from checker.promises import Promises
 from checker.timeline import Timeline
 
@@ -107,6 +107,13 @@ class ToleratedFaults:
         """Return when (ns) the node answered the first prompt grant that was asked for after `since`; else FOREVER."""
         grants = between(self._prompt_grants[node], since, FOREVER, lambda grant: grant.invoke.time)
         return next((grant.last_time for grant in grants), FOREVER)
+
+    def next_answer(self, waiter: Operation, since: int) -> int:
+        """Return when (ns) a node that the waiter can use first served a call that began after `since`, or FOREVER."""
+        calls = between(self.operations, since, waiter.last_time, lambda call: call.invoke.time)
+        usable = (call for call in calls if call.node == waiter.node or not self._is_pinned)
+        served = (call for call in usable if call.outcome == "ok" and call.f != LOST and _is_prompt(call))
+        return next((call.last_time for call in served), FOREVER)
 
     def _asked_during(self, key: str, node: str, start: int, end: int) -> bool:
         calls = self._by_key_and_node.get((key, node))

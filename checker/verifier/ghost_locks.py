@@ -91,6 +91,9 @@ def _may_be_held(history: History, attempt: Operation, calm: int) -> bool:
     released = {
         one.token for one in operations if one.f == "release" and (one.outcome == "ok" or one.error == "not-held")
     }
+    renewals = (one for one in operations if (one.f, one.outcome) == ("renew", "ok") and one.token not in released)
+    if any(one.end < attempt.end and attempt.last_time < one.last_time + (one.lease_ns or 0) for one in renewals):
+        return True
     for one in operations:
         if one.f != "acquire" or one.outcome == "fail" or one.index >= attempt.index or one.token in released:
             continue

@@ -38,6 +38,11 @@ def names() -> tuple[str, ...]:
     return tuple(_BUILTIN)
 
 
+def is_shipped(name: str) -> bool:
+    """Return whether the system is a known server, and neither a plugin's nor the user's own."""
+    return name in _BUILTIN and name != GENERIC
+
+
 def default_nodes(name: str) -> int:
     """Return the system's default number of nodes, or the general default for an unknown name."""
     try:

@@ -18,11 +18,12 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from checker import Promises
-from checker.claims import acquire_timeouts, availability, mutual_exclusion, slow_service, unexpected_exceptions
+from checker.claims import acquire_timeouts, availability, mutual_exclusion, unexpected_exceptions
 from checker.error_reasons import GAVE_UP, HELD, RAISED, REASON, Reason
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.operations import STEPPED_DOWN
 from checker.promises import EXPIRY_FACTOR_MAX, OF_SEVERAL, Lease, missing
+from checker.service import slow_service
 from cluster.errors import PlaceError
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import LibraryClient, LibraryClients

@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 
 from checker.claims import asserted
-from checker.claims.outages import OUTAGE
+from checker.service.outages import OUTAGE
 from checker.severity import is_safety
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault, Finding, name_fault

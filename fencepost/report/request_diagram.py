@@ -13,9 +13,9 @@ from itertools import groupby
 from typing import NamedTuple
 
 from checker.claims.catalog import EXCLUSION
-from checker.claims.outages import OUTAGE
 from checker.error_reasons import DIED, KILLED
 from checker.faults.traits import traits
+from checker.service.outages import OUTAGE
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding
 from cluster.wire.log import Record

@@ -16,8 +16,8 @@ from typing import NamedTuple
 import checker
 from checker.bounds import SETTLE_NS
 from checker.claims.node_exits import EXIT
-from checker.claims.outages import OUTAGE
 from checker.history import Event
+from checker.service.outages import OUTAGE
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun

@@ -8,13 +8,15 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from checker import Promises
-from checker.bounds import CALL_S, GRACE_NS
+from checker.bounds import GRACE_NS
 from checker.claims.node_exits import EXIT
 from checker.claims.waits import NO_FAILOVER as NO_FAILOVER
 from checker.claims.waits import NO_RECOVERY, Wait
 from checker.faults.exemptions import lifetime_ns
 from checker.faults.traits import traits
 from checker.history import NEMESIS, Event
+from checker.service.duty import patience_s
+from cluster import systems
 from cluster.quantities import NS_PER_MS
 from fencepost.runs.results import judging
 from fencepost.scenario import Scenario, adapters, fault_plan
@@ -63,14 +65,13 @@ class WalkDriver:
         scenario = self._scenario
         tiers = () if scenario.deployment is None else scenario.deployment.tiers
         promises = self._promises
-        # It waits past the checker's bounds, so that a service that it gives up on has violated one.
         terrain = Terrain(
             scenario.node_names(),
-            failover_s=scenario.progress_ns / 1e9 + CALL_S,
-            recovery_s=scenario.recovery_ns / 1e9 + CALL_S,
+            failover_s=patience_s(scenario.progress_ns / 1e9),
+            recovery_s=patience_s(scenario.recovery_ns / 1e9),
             commands=fault_plan.commands(scenario),
             other_services=[service for tier in tiers if tier.takes_faults for service in tier.services],
-            quorum=promises.quorum or scenario.quorum,
+            quorum=promises.quorum or scenario.quorum or _known_quorum(scenario),
             has_leader=judging.fails_over(scenario.system) is not False,
             lease_s=_outlasted_s(scenario, promises),
             outages_end_locks=promises.lease in ("session", "renewed"),
@@ -96,6 +97,12 @@ class WalkDriver:
 
     def _give_up(self, event: str, value: dict[str, object]) -> None:
         self._record(NEMESIS, "info", event, value=value)
+
+
+def _known_quorum(scenario: Scenario) -> str | None:
+    """Return "fixed" for a shipped server whose nodes are all alike, since none of those shrinks its quorum."""
+    is_shipped = scenario.deployment is None and systems.is_shipped(scenario.system)
+    return "fixed" if is_shipped and not fault_plan.roles(scenario) else None
 
 
 def _crashed(event: Event) -> Sequence[str]:

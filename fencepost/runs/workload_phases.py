@@ -157,7 +157,8 @@ class RecordedPhases:
         self._monitor = Monitor(place, record=record, interval_s=interval_s, on_leader=on_leader)
         # A simulated node cannot exit unnoticed, and polls would change the order of its events.
         active, shared = lambda: self._nemesis.active, not service.owns_nodes
-        self._exits = ExitWatcher(place, place.nodes if real else (), record, active, shared=shared)
+        watched, healed = place.nodes if real else (), self._nemesis.healed_within
+        self._exits = ExitWatcher(place, watched, record, active, shared=shared, healed=healed)
         # Servers that the run did not start hold other people's data, and a simulation has the nodes' whole logs.
         probed = real and not scenario.servers and not service.undisturbed
         self._replicas = ReplicaMonitor(place, record) if probed else None

@@ -1,4 +1,4 @@
-"""A walk's waits for service. Each one that runs out is recorded, and `checker.claims.outages` judges those events.
+"""A walk's waits for service. Each one that runs out is recorded, and `checker.service` judges those events.
 
 A fresh cluster would lack the damage, and healing may hide it. So a stall is confirmed in place: the faults stay, the
 load drops, and the wait is repeated.
@@ -13,7 +13,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from checker.claims.waits import NO_FAILOVER, NO_RECOVERY, NO_SERVICE, Wait
+from checker.claims.waits import NO_FAILOVER, NO_RECOVERY, Wait
 from checker.operations import LOST
 from nemesis.injector import Fault
 from nemesis.partition_shapes import majority
@@ -63,16 +63,9 @@ class ServiceWaits:
     def _backoff_s(self) -> float:
         return max(0, self._silent_until_s - asyncio.get_running_loop().time())
 
-    async def may_serve(self, fault: Fault, out: Collection[str], within_s: float) -> bool:
-        """Return whether the nodes that are not out serve, although a correct cluster need not."""
-        served = await self._watch.any_serves(out, within_s)
-        if not served:
-            self._give_up(NO_SERVICE, Wait(round(1000 * within_s), fault.targets, kind=fault.kind), out)
-        return served
-
-    async def fails_over(self, fault: Fault, out: Collection[str]) -> bool:
-        """Return whether the nodes that are not out serve in time, as they must."""
-        wait = Wait(round(1000 * self._terrain.failover_s), fault.targets, kind=fault.kind)
+    async def fails_over(self, fault: Fault, out: Collection[str], *, after_swap: bool = False) -> bool:
+        """Return whether the nodes that are not out serve in time. After a swap, one may not have rejoined yet."""
+        wait = Wait(round(1000 * self._terrain.failover_s), fault.targets, kind=fault.kind, after_swap=after_swap)
         return await self._confirmed(NO_FAILOVER, wait, out, partial(self._watch.any_serves, out))
 
     async def calls_work(self, nodes: Sequence[str], out: Collection[str]) -> bool:

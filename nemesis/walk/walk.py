@@ -7,8 +7,8 @@ Faults on a timer let a cluster repair itself between them, so that a damaged no
 2. The node that has gone longest without a fault has the latest writes. Without a probe, it is taken for the leader.
 3. Clients write in a burst around each change, and little otherwise, since a snapshot would erase the damage.
 4. An epoch lasts until the remaining nodes serve and have answered for earlier keys, unless it is dealt an early end.
-5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. So after such
-   a stall the cluster recovers, and then gets the same faults again. Now it must serve.
+5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. The checker
+   decides that. Healing could repair the damage, so the faults stay for as long as in any other stall.
 
 A stall, a suspect key or the exit of a node ends the walk, with everything healed.
 """
@@ -88,9 +88,9 @@ class Walk:
         self._links = (self._chains and epoch % decks.chain > 0 for epoch in itertools.count())
         #: The nodes, starting with the one that has gone longest without a fault.
         self._queue = draws.sample(terrain.nodes, len(terrain.nodes))
-        #: The faults that keep nodes away, and the plan and the start of every active fault, by its ID.
+        #: The faults that keep nodes away, and the start of every active fault, by its ID.
         self._away: list[Fault] = []
-        self._began: dict[str, tuple[PlannedFault, float]] = {}
+        self._began_s: dict[str, float] = {}
         #: Whether every node that is not away has served since it returned, and how long each failover took.
         self._is_settled = False
         self._failovers_s: list[float] = []
@@ -166,8 +166,8 @@ class Walk:
         since, away = self._watch.position, len(self._away)
         if not chained and not await self._settle():
             return False
-        if shape != ISOLATED:
-            await self._make_room()
+        if shape != ISOLATED and not await self._make_room():
+            return False
         if len(self._away) < away and self._terrain.outages_end_locks:
             return await self._read_back(since)  # or the next outage would excuse what a returning node has done
         return True
@@ -185,10 +185,14 @@ class Walk:
         since = self._watch.position
         return await self._settle() and await self._read_back(since)
 
-    async def _make_room(self) -> None:
+    async def _make_room(self) -> bool:
         """Let a node rejoin before the next goes, so that the others owe service whatever their quorum is."""
         await self._let_return(len(self._away) - self._away_max + 1)
+        if not self._away:
+            return await self._settle()
+        # Under a partial cut, the node that has returned need not serve.
         self._is_settled = self._is_settled or await self._watch.all_serve(self._out(), self._terrain.recovery_s / 2)
+        return True
 
     async def _cut_partly(self, spec: FaultSpec, node: str) -> bool:
         """Leave the leader half connected. Such a cut does its harm only if it lasts."""
@@ -266,24 +270,10 @@ class Walk:
 
     async def _majority_serves(self) -> bool:
         fault, began_s = self._away[-1], _now_s()
-        if self._is_settled or self._terrain.quorum == "fixed":
-            served = await self._waits.fails_over(fault, self._out())
-        else:  # the silence must stay within the checker's bound
-            served = await self._waits.may_serve(fault, self._out(), self._terrain.recovery_s * 2 / 3)
-            if not served:
-                return await self._repeat_after_recovery()
+        after_swap = not self._is_settled and self._terrain.quorum != "fixed"
+        served = await self._waits.fails_over(fault, self._out(), after_swap=after_swap)
         self._failovers_s.append(_now_s() - began_s)
         return served
-
-    async def _repeat_after_recovery(self) -> bool:
-        plans = [self._began[fault.id][0] for fault in self._away]
-        if not await self._settle():
-            return False
-        for planned in plans:
-            if (fault := await self._inject(planned.spec, planned.stream)) is not None:
-                self._away.append(fault)
-        self._load.avoid(self._out())
-        return not self._away or await self._waits.fails_over(self._away[-1], self._out())
 
     async def _read_back(self, since: int) -> bool:
         """Ask each node that has served since this history position for the keys of earlier epochs."""
@@ -360,15 +350,15 @@ class Walk:
         await asyncio.sleep(seconds)
         await self._heal(fault)
 
-    async def _inject(self, spec: FaultSpec, stream: str | None = None) -> Fault | None:
+    async def _inject(self, spec: FaultSpec) -> Fault | None:
         if self._slow_disks is not None and spec.fault not in WITH_SLOW_DISKS:
             await self._slow_disks
         number = next(self._numbers)
         began_s = _now_s()
-        planned = PlannedFault(f"w{number}", spec, 0, 0, stream or f"{self._stream}/{number}")
+        planned = PlannedFault(f"w{number}", spec, 0, 0, f"{self._stream}/{number}")
         fault = await self._nemesis.inject(planned)
         if fault is not None:
-            self._began[fault.id] = planned, began_s
+            self._began_s[fault.id] = began_s
         return fault
 
     async def _hold_syncs(self, spec: FaultSpec | None) -> Fault | None:
@@ -386,7 +376,7 @@ class Walk:
     async def _heal(self, fault: Fault | None) -> None:
         if fault is not None:
             await self._nemesis.heal(fault)
-            _, began_s = self._began.pop(fault.id)
+            began_s = self._began_s.pop(fault.id)
             if traits(fault.kind).effect is Effect.LOSES_PACKETS:
                 self._waits.note_cut(_now_s() - began_s)
 

@@ -55,4 +55,6 @@ STALL, REMOVAL = fault("disk-stall", "n1", 8, 9), fault("membership", "n1", 8, 9
     ids=["nothing", "other's fault", "own fault", "had given up", "served", "refused", "earlier call", "other served"],
 )
 def test_a_limit_ends_once_the_node_has_served_or_has_its_next_fault(earlier, since, excused):
+    if earlier is STALL and (9.5, EXIT) in since:
+        excused = False  # the second process never met the stall
     assert (outcome(check("crashes", [*earlier, *since, (12, EXIT)])) != "invalid") is excused

@@ -72,3 +72,19 @@ async def test_the_engine_is_asked_only_about_a_node_without_a_visible_process()
     assert not await exits(place)
     place.pid = None
     assert len(await exits(place)) == 1
+
+
+async def test_a_node_that_gives_up_on_its_disk_is_started_once_when_the_disk_works_again():
+    place, seen = Dead(), []
+    stall = SimpleNamespace(id="f1", kind="disk-stall", targets=("n1",))
+    active = [SimpleNamespace(fault=stall)]
+    watcher = ExitWatcher(
+        place, place.nodes, lambda *_, value: seen.append(value), lambda: active, healed=lambda _: [stall]
+    )
+    await watcher.look()
+    await watcher.look()
+    assert place.starts == 0
+    active.clear()
+    for _ in range(3):
+        await watcher.look()
+    assert (place.starts, [one.get("restarted") for one in seen]) == (1, [True, None])

@@ -212,15 +212,15 @@ def test_none_of_five_nodes_stays_away_for_more_than_four_epochs():
     assert not any(set.intersection(*away[start : start + 5]) for start in range(len(away) - 5))
 
 
-@pytest.mark.parametrize(("quorum", "events"), [(None, {"no-service"}), ("shrinks", set()), ("fixed", {"no-failover"})])
-def test_a_quorum_that_shrinks_is_a_stall_only_if_it_was_promised_to_be_fixed(quorum, events):
+@pytest.mark.parametrize(("quorum", "marks"), [(None, [True, True]), ("shrinks", []), ("fixed", [None, None])])
+def test_a_stall_after_a_swap_keeps_its_faults_until_it_can_be_judged(quorum, marks):
     cluster = Cluster(shrinks=True).walked(("partition",), steps="relays", quorum=quorum)
-    assert {event for event, _ in cluster.given_up} == events
-    assert (cluster.silence_s < PATIENCE_S) == (quorum != "fixed")
+    assert [value.get("after_swap") for event, value in cluster.given_up if event == "no-failover"] == marks
+    assert (cluster.silence_s > 2 * PATIENCE_S) == (quorum != "shrinks")
 
 
 @pytest.mark.parametrize("quorum", [None, "fixed"])
-def test_a_majority_that_stalls_even_after_a_recovery_keeps_its_fault_for_a_second_wait(quorum):
+def test_a_majority_that_stalls_keeps_its_fault_for_a_second_wait(quorum):
     class NeedsAllNodesLater(Cluster):
         async def inject(self, planned):
             self.failover_s = 10**6 if len(self.specs) >= 3 else 1

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from checker.claims import availability, minority_outages, recovery
+from checker.claims import availability, recovery
 from checker.error_reasons import HELD, Reason
 from checker.faults.clock_shifts import declared_shifts
 from checker.faults.traits import Effect, traits
 from checker.history import OPEN, Operation
 from checker.operations import refused
 from checker.promises import Promises
+from checker.service.outages import MINORITY_OUTAGE
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
 from fencepost.diagnosis.blame import Blame, end_of, start_of
@@ -30,7 +31,7 @@ def _is_outage(blame: Blame, last: Operation) -> bool:
     """Return whether calls ended with errors after the faults, and not with refusals."""
     if blame.finding.claim != availability.CLAIM or last.error == HELD or last.outcome == "ok":
         return False
-    if blame.details.kind == minority_outages.KIND:
+    if blame.details.kind == MINORITY_OUTAGE:
         return True
     healed = max(fault.end or fault.start for fault in blame.server_faults)
     asked = [call for call in blame.history.by_key[last.key] if healed < call.index <= last.index]

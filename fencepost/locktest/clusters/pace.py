@@ -22,8 +22,8 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from checker.bounds import CALL_S
 from checker.faults.exemptions import RENEWED_WITH_LEFT
+from checker.service import duty
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import Aside
@@ -168,7 +168,7 @@ class Pace:
 
     def on_used_cluster(self, timing: Timing) -> Timing:
         """Return the durations of a case whose cluster has had other faults."""
-        patience_s = max(2 * timing.failover_s, timing.recovery_s, timing.progress_s) + CALL_S
+        patience_s = duty.patience_s(max(2 * timing.failover_s, timing.recovery_s, timing.progress_s))
         if self.failover_s is None or patience_s >= timing.patience_s:
             return timing
         return replace(timing, patience_s=patience_s, is_tentative=not self.has_run_out)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from checker import Finding
 from checker.claims import waits
-from checker.faults.exemptions import STARVATION
+from checker.faults.threats import STARVATION, UNKNOWN_QUORUM
 from checker.operations import refused
 from checker.severity import is_safety
 from fencepost.locktest.judging import surprises
@@ -49,6 +49,8 @@ def is_of_its_own_cluster(attempt: Attempt, doubt: Finding) -> bool:
     scenario = attempt.case.scenario
     if is_safety(doubt.claim):
         return scenario.workload.kind == steady.KIND and doubt.data.get("kind") == STARVATION
+    if doubt.data.get("kind") == UNKNOWN_QUORUM:
+        return True
     history, final = attempt.evidence.history, attempt.evidence.timeline.final
     if attempt.case.cause_of is None or not scenario.nemesis or final is None:
         return False

@@ -10,8 +10,8 @@ from itertools import groupby, islice
 
 from checker import Finding
 from checker.claims import client_exits, log_messages, mutual_exclusion, node_exits
-from checker.claims.outages import HELD_IN_PLACE, OUTAGE
 from checker.explain.finding_messages import FINDINGS_MAX
+from checker.service.outages import HELD_IN_PLACE, OUTAGE
 from checker.severity import is_safety
 from fencepost.diagnosis import first_violations
 from fencepost.diagnosis.blame import Blame

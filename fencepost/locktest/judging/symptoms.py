@@ -10,11 +10,12 @@ from collections.abc import Hashable, Sequence
 from itertools import takewhile
 
 from checker import Finding
-from checker.claims import availability, outages
+from checker.claims import availability
 from checker.claims.hangs import HUNG
 from checker.history import OPEN, Operation
 from checker.operations import refused
 from checker.run_warnings import message_kind
+from checker.service import outages
 from checker.timeline import NANOSECONDS, Timeline
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.runs.final_phase import demand_s

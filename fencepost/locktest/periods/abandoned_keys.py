@@ -12,11 +12,11 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
 from checker import Promises
-from checker.claims.slow_service import AGE_MS
 from checker.error_reasons import KILLED, Reason
 from checker.faults.exemptions import lifetime_ns
 from checker.history import Event, Operation
 from checker.operations import refused
+from checker.service.slow_service import AGE_MS
 from checker.timeline import NANOSECONDS, Timeline
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.periods import LEASE_S

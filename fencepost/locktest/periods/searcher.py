@@ -27,12 +27,13 @@ from cluster.errors import PlaceError
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
 from fencepost.locktest.cases.case_scenario import Case
-from fencepost.locktest.clusters import worker
+from fencepost.locktest.cases.requirements import Evidence
+from fencepost.locktest.clusters import quorum_probe, worker
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.judging import confirmation
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
-from fencepost.locktest.periods import modes, periods
+from fencepost.locktest.periods import modes, periods, quorum
 from fencepost.locktest.periods.abandoned_keys import AbandonedKeys
 from fencepost.locktest.periods.gaps import Gaps
 from fencepost.locktest.periods.next_period import CLUSTER_PERIODS_MAX, Chooser, Cluster, Period
@@ -241,6 +242,8 @@ class Searcher:
             del self._unfinished[case.name]
             self._count(attempt)
             self._chooser.learn(cluster, period, attempt)
+            if await self._is_by_design(attempt, process):
+                return
             self.log.add(attempt, cluster.had)
             self._errors = self._errors + 1 if attempt.error else 0
             if not (attempt.violations or is_repeat):
@@ -249,6 +252,18 @@ class Searcher:
                 return
             cluster.had = kinds_until(attempt, cluster.had)
             cluster.last_calls = last_calls(attempt) if self.plan.resilient else ()
+
+    async def _is_by_design(self, attempt: Attempt, process: worker.Worker) -> bool:
+        """Learn the cluster's kind of quorum. Return whether that explains all that the period left undecided."""
+
+        async def run(case: Case) -> Evidence:
+            return (await self._executor.run(case, partial(process.record, earlier=()))).evidence
+
+        shrinks = await quorum.learn(self.plan, attempt, run) == "shrinks"
+        if not (shrinks and quorum.has_only_stalled(attempt)):
+            return False
+        self._state.omissions.note(quorum_probe.NOTE)
+        return True
 
     def _follow_up(self, period: Period, attempt: Attempt) -> None:
         """Give up on a lock that does not work without faults, or plan the repeat of an undecided period."""

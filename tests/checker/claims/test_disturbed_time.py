@@ -69,7 +69,9 @@ def test_creating_an_adapter_is_no_part_of_a_wait(claim, setup_ms, expected):
 
 @pytest.mark.parametrize(("lease", "expected"), [("renewed", "cpu-starvation"), ("ends", "invalid")])
 def test_a_starved_server_may_have_missed_renewals_but_excuses_no_fixed_lease(lease, expected):
-    text = '0 acquire a lease_ms=8000\n0 ok\n@ 5\nnemesis busy {"ms": 4000, "node": "n1"}\n1 acquire a\n1 ok'
+    renewal = "@ 4\n0 renew a lease_ms=8000\n0 ok\n" * (lease == "ends")
+    stall = 'nemesis busy {"ms": 4000, "node": "n1"}'
+    text = f"0 acquire a lease_ms=8000\n0 ok\n{renewal}@ 9\n{stall}\n1 acquire a\n1 ok"
     options = Options(promises=Promises(lease=lease))
     assert outcome(checker.check(script.events(text), ["mutual-exclusion"], options)) == expected
 

@@ -9,8 +9,8 @@ import checker
 from checker import Engine, Options, Promises, verifier
 from checker.certificates.write import certify
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM
-from checker.faults.exemptions import OTHER_CLOCK
 from checker.faults.known_limits import FAILOVER, RESTART_POLICY, SERVER_CLOCK
+from checker.faults.threats import OTHER_CLOCK
 from checker.promises import EVERYTHING
 from checker.verifier.mutual_exclusion import verify
 from tests.checker import script

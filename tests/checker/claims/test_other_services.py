@@ -3,7 +3,7 @@
 import pytest
 
 from checker.faults.client_contact import SERVER_OUT
-from checker.faults.exemptions import CLOSED
+from checker.faults.known_limits import CLOSED
 from cluster.container_spec import Role, Tier
 from cluster.places.base import Link
 from nemesis import other_services

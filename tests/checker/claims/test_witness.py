@@ -9,10 +9,10 @@ import pytest
 
 import checker
 from checker import Event, Options, Promises
-from checker.claims import sight
+from checker.chance_counts import Count, of_exclusion
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM
-from checker.faults.exemptions import BLIND_RELEASE, LAGGING_NODE, SLEEPING_WAITER
 from checker.faults.known_limits import CLOSED, FAILOVER
+from checker.faults.threats import BLIND_RELEASE, LAGGING_NODE, SLEEPING_WAITER
 from checker.verdict import Sight
 from tests.checker.claims.timed_lines import (
     LEADER,
@@ -126,16 +126,18 @@ def test_a_closed_connection_ends_only_some_sessions(on_disconnect, expected):
     assert outcome(judged([LEADER, *fault("kill", "n1", 12, 13), *OVERLAP], on_disconnect=on_disconnect)) == expected
 
 
-def test_a_fault_is_not_exercised_until_the_session_has_the_advised_timeout_or_a_control_lock():
+def test_a_lock_is_blind_until_its_session_has_the_advised_timeout_or_a_control_lock():
+    def count(lines, **promises):
+        return of_exclusion(judged(lines, **promises).chances, "pause")
+
     challenged = OUTAGE + acquire(2, 1) + acquire(14, 3, "fail held")
-    results = judged(challenged)
-    counts = sight.of_results(results)
-    assert sight.blind(counts) == ["failover", "pause"]
-    assert any(f"{counts['pause'].timeout_s} s" in warning for warning in results.warnings)
-    assert sight.of_results(judged(challenged, session_timeout_s=counts["pause"].timeout_s))["pause"] == Sight(1, 0)
-    assert sight.of_results(judged(challenged + CONTROL, session="per-client"))["pause"].judged == 1
-    assert not sight.of_results(judged(challenged, survives=("restart",)))
-    assert not sight.of_results(judged(OUTAGE + acquire(2, 1) + release(14, 1) + acquire(15, 3)))
+    timeout_s = count(challenged).timeout_s
+    assert count(challenged) == Count(blind=1, timeout_s=timeout_s)
+    assert judged(challenged).claims["mutual-exclusion"].sight["failover"] == Sight(1, 1, timeout_s)
+    assert count(challenged, session_timeout_s=timeout_s) == Count(chances=1)
+    assert count(challenged + CONTROL, session="per-client").chances == 1
+    assert count(challenged, survives=("restart",)) == Count(blind=1, unpromised=1)
+    assert count(OUTAGE + acquire(2, 1) + release(14, 1) + acquire(15, 3)) == Count()
 
 
 SERVED = [(at, f'0 acquire k{at} node="n1"\n0 ok') for at in (6, 15, 29)]
@@ -146,8 +148,9 @@ SERVED = [(at, f'0 acquire k{at} node="n1"\n0 ok') for at in (6, 15, 29)]
     [
         ("n3", 3.5, SERVED, None, "invalid"),
         ("n3", 40, SERVED, "assigned", "invalid"),
-        ("n3", 3.5, SERVED, "any", SLEEPING_WAITER),
-        ("n1", 3.5, SERVED, None, SLEEPING_WAITER),
+        ("n3", 3.5, SERVED, "any", "invalid"),
+        ("n1", 3.5, SERVED, None, "invalid"),
+        ("n1", 10.5, SERVED, None, SLEEPING_WAITER),
         ("n1", 14, SERVED, None, "fault during the call"),
         ("n3", 3.5, [], None, "fault during the call"),
     ],

@@ -87,6 +87,27 @@ def _every_call_failed(run, noun, client, start, end):
     return not any(map(run.is_ok, calls)) and calls
 
 
+_TASKS = {
+    "acquire a free lock": "acquire",
+    "renew a lock": "renew",
+    "release a lock": "release",
+    "check whether a lock is held": "lost",
+}
+
+
+def _kept_failing(run, clients, nodes, task, length):
+    """Each of them has failed in that time, and the last caller has not succeeded on its key."""
+    last, start_s = run.cited[-1], run.shown_s - float(length.split()[0])
+    calls = [call for call in run.ends if run.events[call]["f"] == _TASKS[task]]
+    failed = [call for call in calls if not run.is_ok(call) and run.end_s(call) >= start_s]
+    named = set(map(int, clients.split(", "))) if clients else run.nodes_in(nodes)
+    since = (call for call in calls if start_s + 0.1 < run.start_s(call) and call < last)
+    own = (call for call in since if run.client(call) == run.client(last))
+    served = [call for call in own if run.is_ok(call) and run.events[call]["key"] == run.events[last]["key"]]
+    has_all = named <= set(map(run.client if clients else run.node, failed))
+    return has_all and last in failed and not served and start_s <= run.start_s(run.cited[0]) + 0.1 and [last]
+
+
 def _no_grant_for(run, length):
     """The period ends with the last cited call. Its start depends on the time that the checker allows for an expiry."""
     start_s = run.shown_s - float(length.split()[0]) + 0.051
@@ -269,7 +290,7 @@ CLAUSES = {
     # Outages
     "no client held the lock": _is_free,
     "no acquire succeeded for {time}": _no_grant_for,
-    "every {call}(?: of {client})? failed from {time} to {time}": _every_call_failed,
+    rf"(?:clients? ([\d, ]*\d)|the clients of {{nodes}}) failed to ({'|'.join(_TASKS)}) for {{time}}": _kept_failing,
     "no (acquire)() succeeded after healing, from {time} to {time}": _every_call_failed,
     "{call} hung from {time} to {time}": lambda run, noun, *times: _every_call_failed(
         run, noun, run.client(run.cited[-1]), *times

@@ -310,8 +310,12 @@ CLAUSES = {
     r"in the step (\S+), a client of {node} got no lock for {time}": _unserved,
     "(?:the clients of )?{node} (?:served no client|got no lock) for {time} after its fault, while {nodes} granted"
     " locks": _stayed_out,
-    "{node} granted no lock for {time} after a fault had ended": _stayed_out,
-    r"(the limit is \S+ s)": _is_verdict,
+    "after a fault had ended": lambda run: any(fault["index"] < run.cited[-1] for fault in run.earlier_faults),
+    "(no fault explains that)": _is_verdict,
+    "a majority was up, and the lock promises to survive the fault of {nodes}": lambda run, nodes: (
+        2 * len(run.nodes_in(nodes)) < run.size
+    ),
+    r"(the limit is \S+ s(?: \(assumptions\.\w+\))?)": _is_verdict,
     "service resumed for {client} only {time} after healing": _resumed,
     # Answers
     "the first holder had (.+?) of its lease left": lambda run, left: any(

@@ -51,8 +51,8 @@ def test_a_node_is_not_blamed_if_only_one_of_its_clients_was_calling():
     assert [finding.data.get("clients") for finding in recovery(fault(1, 3), others_idle).findings] == [[4]]
 
 
-def test_a_run_that_did_not_ask_for_these_rules_keeps_its_verdict():
-    assert recovery(fault(1, 3), calls(EVERYONE, 60), across_keys=False).verdict is Verdict.VALID
+def test_the_workload_makes_no_difference():
+    assert recovery(fault(1, 3), calls(EVERYONE, 60), across_keys=False).verdict is Verdict.INVALID
 
 
 @pytest.mark.parametrize(

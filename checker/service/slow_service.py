@@ -8,11 +8,11 @@ from __future__ import annotations
 import math
 from dataclasses import replace
 
-from checker.claims.outages import OUTAGE
 from checker.faults.disturbed_time import cited_calls
 from checker.faults.exemptions import Exemptions, lifetime_ns
 from checker.history import History, Operation
 from checker.promises import EXPIRY_FACTOR_MAX
+from checker.service.outages import KEEPS_FAILING, OUTAGE
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -44,7 +44,7 @@ def _measured(finding: Finding, history: History, exemptions: Exemptions) -> Fin
     calls = cited_calls(finding, history.operations)
     first, last = calls[0], calls[-1]
     kind = finding.data.get("kind")
-    if kind in (OUTAGE, "keeps-failing"):
+    if kind in (OUTAGE, KEEPS_FAILING):
         return _late_recovery(finding, last, history, exemptions)
     if kind == "free-key" and first is not last and exemptions.promises.lease == "ends":
         return _late_expiry(finding, first, last, history, exemptions)

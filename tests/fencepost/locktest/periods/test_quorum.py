@@ -1,0 +1,53 @@
+"""A search keeps its faults through a stall after a swap of nodes, and learns whether the cluster owed service."""
+
+from unittest import mock
+
+import pytest
+
+from fencepost.locktest.clusters import quorum_probe
+from tests.fencepost.locktest.periods.model_cluster import NODES, Model
+from tests.fencepost.locktest.periods.model_defects import run
+from tests.fencepost.locktest.periods.scripted_search import adapter
+from tests.fencepost.locktest.stories import without_docker  # noqa: F401
+
+
+class StuckFollower(Model):
+    """At every fourth swap, the returning node cannot catch up until the third is back."""
+
+    swaps, is_stalled = 0, False
+
+    def healed(self, fault):
+        is_swap = any(self.faults.values())
+        self.swaps += is_swap
+        self.is_stalled = is_swap and (self.is_stalled or self.swaps % 4 == 0)
+
+    def serves(self, node, client):
+        return not self.is_stalled and super().serves(node, client)
+
+
+class Shrinking(Model):
+    """Needs a majority of the nodes that last served together."""
+
+    group = frozenset(NODES)
+
+    def serves(self, node, client):
+        up = frozenset(filter(self.is_up, NODES))
+        if 2 * len(up & self.group) <= len(self.group) or not super().serves(node, client):
+            return False
+        self.group = up
+        return True
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("model", "measured", "exit_code", "probes"),
+    [
+        pytest.param(StuckFollower, None, 1, 0, id="it has served after a swap"),
+        pytest.param(Shrinking, "shrinks", 0, 1, id="it shrinks"),
+        pytest.param(Shrinking, "fixed", 1, 1, id="it never serves after a swap"),
+    ],
+)
+def test_a_stall_after_a_swap(model, measured, exit_code, probes, tmp_path):
+    with mock.patch.object(quorum_probe, "measure", mock.AsyncMock(return_value=measured)) as probe:
+        done, _ = run(model, "fuzz", adapter(), "--seeds", "1..6", "--store", tmp_path)
+    assert (done.returncode, probe.await_count) == (exit_code, probes), done.stdout
