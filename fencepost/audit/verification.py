@@ -6,8 +6,9 @@ No code stored in the audit is run. Only the signature shows that the histories 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -23,7 +24,7 @@ from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost import audit_folder
 from fencepost.atomic_files import document
-from fencepost.audit import checksums, gaps, signing, subject_check
+from fencepost.audit import changed_rules, checksums, gaps, signing, subject_check
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.audit.fault_table import RULES
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result, table_of
@@ -42,6 +43,9 @@ from fencepost.store import index
 from fencepost.suites import tolerance
 from fencepost.suites.entry_runner import entry_of
 from workloads.script_thread_mapping import STEP
+
+#: Returns the results of a stored run, given the name under which it is reported.
+_Judge = Callable[[StoredRun, str], checker.Results]
 
 
 class _Resource(msgspec.Struct):
@@ -149,7 +153,8 @@ def unsupported_subjects(digests: Sequence[str | None], ran: Iterable[Subject]) 
 def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     store, stated, subject = folder / audit_folder.RUNS, statement.predicate, statement.subject[0]
     runs = index.runs(store, keep=False)
-    entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, found) for run in runs}
+    judge = partial(_judged, found=found, is_earlier=stated.fault_rules < RULES)
+    entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, judge, found) for run in runs}
     tied = (one for run in runs for one in RunFolder(store / run.folder).components())
     found.problems += unsupported_subjects([one.digest.get("sha256") for one in statement.subject], tied)
     found.facts += [("what ran", label) for label in sorted({run.label for run in runs if run.label})]
@@ -285,7 +290,17 @@ def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[s
     return PASSED if complete and not (stated.warned_tests or stated.failed_tests or stated.distrust) else WARNED
 
 
-def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
+def _judged(run: StoredRun, name: str, *, found: Verification, is_earlier: bool) -> checker.Results:
+    """Check a history again. In an earlier release's audit, what only today's rules find is a note in `found`."""
+    checked = run.judge()
+    if not is_earlier or run.results is None:
+        return checked
+    checked, notes = changed_rules.as_released(checked, run.results)
+    found.facts += [("note", f"{name}: {note}") for note in notes]
+    return checked
+
+
+def _recheck(run: RunFolder, name: str, judge: _Judge, found: Verification) -> Entry:
     """Check a run's history again, and return the run's result.
 
     The stored results are trusted only for whether the harness failed or the run was interrupted.
@@ -297,10 +312,10 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
         return Entry(run.scenario, name, Status.HARNESS, results=located)
     try:
         if (test := lock_test.read(run.path)) is not None:
-            status = _recheck_test(run, test, name, found)
+            status = _recheck_test(run, test, name, judge, found)
             return Entry(run.scenario, name, status, results={"run": {"folder": str(run.path)}})
         stored = StoredRun(run)
-        scenario, checked = stored.scenario, stored.judge()
+        scenario, checked = stored.scenario, judge(stored, name)
         _compare_chances(stored, checked, name, found)
         for claim, verdict in _proved(run).items():
             found.certified += 1
@@ -341,7 +356,7 @@ def _has_symptom(case: RunFolder, checked: checker.Results, claim: str) -> bool:
     return claim == availability.CLAIM and any(call.outcome != "ok" for call in steps)
 
 
-def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verification) -> Status:
+def _recheck_test(run: RunFolder, test: LockTestResult, name: str, judge: _Judge, found: Verification) -> Status:
     """Check each case of a `fencepost test` again, and return the status of the whole test.
 
     Each verdict that differs from the stored one is recorded in `found`, the result of the verification.
@@ -350,7 +365,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
         if case.folder is None or case.state is State.ERROR:
             continue
         stored = RunFolder(run.path / case.folder)
-        checked = StoredRun(stored).judge()
+        checked = judge(StoredRun(stored), f"{name}: {case.name}")
         _compare_chances(StoredRun(stored), checked, f"{name}: {case.name}", found)
         for claim in sorted({*case.guarantees, *checked.violated}):
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)

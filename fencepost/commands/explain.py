@@ -18,6 +18,7 @@ from fencepost import vocabulary
 from fencepost.atomic_files import document
 from fencepost.commands import bug_ids
 from fencepost.commands.app import JsonOption, StoreOption, make_console, print_json
+from fencepost.console import exemptions
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
@@ -51,7 +52,8 @@ def explain(
     """Show a failure step by step.
 
     Prints the bug's entry, with its events and log lines. After a test or a suite, the default is its worst
-    bug. RUN may also be a history file. Exits with 1 if there is a violation, otherwise with 0.
+    bug. RUN may also be a history file. It also lists what faults have exempted. Exits with 1 if there is a
+    violation, otherwise with 0.
     """
     bug = None
     suite = last_suite.read(store) if run is None else None
@@ -76,7 +78,8 @@ def explain(
     violations = story.in_reading_order(results, claim)
     if not violations:
         what = "no check failed" if claim is None else f"{claim} was not violated"
-        bug_entry.show([indented(f"{run}: {what}"), *_undecided(results, claim)], make_console(as_json))
+        lines = [indented(f"{run}: {what}"), *_undecided(results, claim), *_exempted(results, claim)]
+        bug_entry.show(lines, make_console(as_json))
         raise Finished(Exit.VALID)
     if number > len(violations):
         raise UserError(f"--finding: found {number}; expected at most {len(violations)}, the number of violations")
@@ -94,6 +97,7 @@ def explain(
     bug_entry.show([*entry.text().splitlines(), ""], console)
     for paragraph in phrases.meaning(finding):
         console.print(paragraph, style="dim", highlight=False)
+    bug_entry.show(_exempted(results, claim), console)
     if (issue := RunFolder(run).issue).is_file():
         bug_entry.show(["", indented(f"For an issue tracker: {issue.resolve()}")], console)
     raise Finished(Exit.VIOLATED)
@@ -109,6 +113,17 @@ def _undecided(results: checker.Results, claim: str | None) -> Iterator[str]:
         doubts = [one for one in checked.findings if one.verdict is checker.Verdict.UNKNOWN]
         if doubts and claim in (None, name):
             yield indented(f"Undecided: {name}: {vocabulary.with_adapter_names(doubts[0].message)}")
+
+
+def _exempted(results: checker.Results, claim: str | None) -> list[str]:
+    return [indented(vocabulary.plain(line)) for line in exemptions.lines(results, claim)]
+
+
+def _exempted_in_cases(test: result.LockTestResult, folder: Path, claim: str | None) -> Iterator[str]:
+    for case in (run.folder for run in test.runs if run.folder):
+        with suppress(msgspec.ValidationError):
+            if lines := _exempted(results_of(document(RunFolder(folder / case).results)), claim):
+                yield from (indented(f"In {folder / case}:"), *lines)
 
 
 def _bug_of_suite(suite: last_suite.SuiteRun, claim: str | None, number: int, as_json: bool) -> bug_ids.Found:
@@ -143,7 +158,7 @@ def _failure(
         for gap in decide(test).gaps:
             where = f" (in {folder / gap.case.folder})" if gap.case and gap.case.folder else ""
             lines.append(f"Undecided: {vocabulary.plain(gap.reason)}{where}")
-        bug_entry.show(map(indented, lines), make_console(as_json))
+        bug_entry.show([*map(indented, lines), *_exempted_in_cases(test, folder, claim)], make_console(as_json))
         raise Finished(Exit.VALID)
     if number > len(failures):
         raise UserError(f"--finding: found {number}; expected at most {len(failures)}, the number of failures")

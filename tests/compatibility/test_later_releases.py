@@ -29,6 +29,7 @@ FINDINGS = {
     "6f05697c": "fe9da992",
     "b43d02c2": "fe9da992",
     "91edf6a2": "fe9da992",
+    "f44f4c58": "fe9da992",
 }
 THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
 NEWEST = list(THEN.values())[-1]
@@ -97,6 +98,14 @@ def test_a_stored_finding_reproduces(release, project):
 def test_a_stored_audit_verifies(project):
     done = fencepost("audit", "verify", "audit", cwd=project)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("release", ["f44f4c58"])
+def test_an_outage_that_an_earlier_audit_did_not_see_is_a_note(project):
+    done = fencepost("audit", "verify", "outage/audit", cwd=project)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert [line for line in done.stdout.splitlines() if line.startswith("note") and "available" in line]
+    assert fencepost("check", *project.glob("outage/audit/runs/stall/2*"), cwd=project).returncode == 1
 
 
 @pytest.mark.slow
