@@ -36,5 +36,6 @@ def count(operations: Iterable[Operation]) -> int:
     def fits(count: int) -> bool:
         return all(one < count or gone.get(one - count, first) < first for one, first in began.items())
 
-    most = max(began, default=0) + 1
-    return next(filter(fits, range(1, most)), most)
+    # The highest process must continue another, and its number can be far too large to count up to.
+    highest = max(began, default=0)
+    return next(filter(fits, sorted(highest - one for one in gone if one < highest)), highest + 1)

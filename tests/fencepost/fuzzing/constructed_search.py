@@ -50,9 +50,10 @@ def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.
 @contextlib.contextmanager
 def searching(started, kinds):
     """Let any command search a cluster with these kinds of fault. `started` replaces `worker.started`."""
+    service = mock.Mock(notices=[], system=mock.Mock(tokens_span_keys=False))
     with (
         mock.patch.object(runner, "_prepare", return_value=None),
-        mock.patch.object(strategies, "Service", return_value=mock.Mock(system=mock.Mock(tokens_span_keys=False))),
+        mock.patch.object(strategies, "Service", return_value=service),
         mock.patch.object(case_directories, "record_subject", lambda _, folder, __: folder.code.mkdir()),
         mock.patch.object(worker, "forks", contextlib.nullcontext),
         mock.patch.object(worker, "started", started),
