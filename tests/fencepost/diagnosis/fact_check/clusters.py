@@ -2,7 +2,7 @@
 
 import math
 import re
-from itertools import pairwise
+from itertools import pairwise, permutations
 
 from tests.fencepost.diagnosis.fact_check.calls import has_left, losses
 from tests.fencepost.diagnosis.fact_check.prose import that
@@ -319,7 +319,7 @@ CLAUSES = {
     "service resumed for {client} only {time} after healing": _resumed,
     # Answers
     "the first holder had (.+?) of its lease left": lambda run, left: any(
-        has_left(run, grant, run.end_s(answer), left) for grant, answer in losses(run) if answer in run.cited
+        has_left(run, grant, run.end_s(rival), left) for grant, rival in permutations(run.grants(among=run.cited), 2)
     ),
     "{server} confirmed the lock to {client}, and(?: the cluster)?": _granted,
     "{server} confirmed {client}'s release, and(?: the cluster)?": lambda run, node, client: _confirmed(

@@ -210,6 +210,9 @@ CLAUSES = {
     # The requests of several calls
     "{request} from {client} (?:reached the server|succeeded) while {client} held the lock": _intruded,
     "{client} acquired the lock between {request} and {request} of one {call}": _interleaved,
+    "{client} sent no request after it acquired the lock": lambda run, client: any(
+        not run.sent(client, run.end_s(grant), run.shown_s) for grant in run.grants(client, run.cited)
+    ),
     "{client} sent no request for {time}, although its session lasts {time}": _was_silent,
     "{client} trusted its lease of {time}, although the server had confirmed no request of the last {time}": _trusted,
     r"after {request} failed in the background, the holder sent no request for (\S+) s": _stopped_renewing,
