@@ -271,6 +271,13 @@ class Blame(Exchanges):
             return None
         return request if self.failed(request, release) else None
 
+    @property
+    def swallowed_error(self) -> Record | None:
+        """The last request of the call at fault, if that call succeeded although the server itself sent an error."""
+        request = self.last_request(self.call) if self.call is not None and self.call.outcome == "ok" else None
+        is_own = request is not None and request is not self.targeted and not request.file
+        return request if request and is_own and effects.is_error(self.reply(request)) else None
+
     @cached_property
     def stray_unlock(self) -> Record | None:
         """The unlock that left a session's lock held, because it was sent on another connection."""

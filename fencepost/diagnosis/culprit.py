@@ -16,7 +16,7 @@ from cluster.wire.log import Record
 from fencepost.diagnosis import mistakes, observations
 from fencepost.diagnosis.blame import ROUNDING_NS, Blame, end_of, start_of
 from fencepost.diagnosis.observations.observation import Culprit
-from fencepost.request_effects import NEW_LEASE, is_error
+from fencepost.request_effects import NEW_LEASE
 from nemesis.faults.clients import client_name
 
 
@@ -31,17 +31,11 @@ def find(blame: Blame) -> Culprit | None:
         return Culprit(blame.unwritten_grant)
     if mistake is None and (observed := observations.observe(blame).culprit) is not None:
         return observed
-    if mistake is not None and mistake.name == mistakes.FAILING_OPEN and (request := _swallowed(blame)) is not None:
-        return Culprit(blame.call, request)  # no fault of a server excuses that
+    if mistake is not None and mistake.name == mistakes.FAILING_OPEN and blame.swallowed_error is not None:
+        return Culprit(blame.call, blame.swallowed_error)  # no fault of a server excuses that
     if blame.server_faults or (mistake is not None and mistake.name == mistakes.NO_HEARTBEAT):
         return None
     return _of_check(blame, mistake) if _misled(blame) else _of_violation(blame, mistake)
-
-
-def _swallowed(blame: Blame) -> Record | None:
-    """Return the last request of the call at fault, if the server itself answered it with an error."""
-    request = None if blame.call is None else blame.last_request(blame.call)
-    return request if request is not None and request is not blame.targeted and is_error(blame.reply(request)) else None
 
 
 def _of_check(blame: Blame, mistake: mistakes.Mistake | None) -> Culprit | None:

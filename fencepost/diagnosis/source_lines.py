@@ -159,13 +159,10 @@ def _sending(found: Culprit, blame: Blame, traces: Traces) -> tuple[Entry | None
 
 def _swallowed_error(found: Culprit, during: Sequence[Entry], blame: Blame) -> Line | None:
     """Return the last line of a call that succeeded although the server itself had answered with an error."""
-    call, request = found.call, found.request
-    if call is None or call.outcome != "ok" or request is None or request is blame.targeted or request.file:
-        return None
-    if request is not blame.last_request(call) or not request_effects.is_error(reply := blame.reply(request)):
+    if (call := found.call) is None or (request := found.request) is None or request is not blame.swallowed_error:
         return None
     entry, _ = _last_line(call, during, blame.named(call))
-    did = f"went on after {request.label} got the reply {reply}, and {blame.named(call)} succeeded"
+    did = f"went on after {request.label} got the reply {blame.reply(request)}, and {blame.named(call)} succeeded"
     return None if entry is None or not entry.frames else Line(request.client, entry, did)
 
 

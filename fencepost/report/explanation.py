@@ -9,23 +9,17 @@ from typing import Any
 
 from checker import severity
 from checker.claims import catalog
-from checker.history import Event
-from checker.options import Options
-from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding, Verdict
-from cluster.wire.log import Record
 from fencepost.diagnosis import first_violations
 from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.facts import call_words
 from fencepost.report import descriptions, node_logs, phrases, run_entries
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
 from fencepost.report.leaders import leaders
 from fencepost.report.request_diagram import Diagram
-from fencepost.run_folder import RunFolder
-from fencepost.stored_results import AnyResults, finding_of, results_of
+from fencepost.stored_results import AnyResults, results_of
 
 
 class Kind(StrEnum):
@@ -125,36 +119,6 @@ def in_reading_order(results: AnyResults, claim: str | None = None) -> list[tupl
 def first_violation(results: AnyResults, claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:
     """Return the claim and finding of the violation to explain first, or None if there is none."""
     return next(iter(violations(results, claim)), None)
-
-
-def explain_finding(
-    claim: str,
-    finding: Finding | Mapping[str, Any],
-    events: Sequence[Event],
-    clock_error: Options | float = 0.0,
-    wire: Sequence[Record] = (),
-) -> Explanation:
-    """Explain a finding, which may be given in the form that it has in `results.json`.
-
-    `clock_error` is that of the check that found it or, so that the lock's promises count, all of that check's options.
-    """
-    finding = replace(finding_of(finding, claim), claim=claim)
-    options = clock_error if isinstance(clock_error, Options) else Options(clock_error)
-    if options.promises is None and finding.details.endless:
-        options = replace(options, promises=Promises(lease="never", survives=EVERYTHING))
-    run = Recorded(finding, HistoryView.of(events, options), wire)
-    return of_entry(run_entries.entry_of(run), run)
-
-
-def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Record]) -> Explanation:
-    """Explain a finding of a history that has already been read."""
-    run = Recorded(replace(finding, claim=claim), view, wire)
-    return of_entry(run_entries.entry_of(run), run)
-
-
-def with_logs(told: Explanation, folder: RunFolder) -> Explanation:
-    lines = node_logs.new_lines(folder, min(told.moments, default=0), max(told.moments, default=0))
-    return replace(told, logs=node_logs.by_source(folder, lines))
 
 
 def of_entry(entry: BugEntry, run: Recorded) -> Explanation:

@@ -109,7 +109,8 @@ def _of_step(finding: Finding, cluster: Cluster) -> str | None:
     if (call := next((call for call in calls if call.index == last.index), None)) is None:
         return None
     who = wording.client(call, cluster)
-    text = f'{who}\'s {wording.noun(call.f)} ended with "{call_words.outcome(call)}"'
+    ending = call_words.error(call) if call.outcome == "info" else call_words.outcome(call)
+    text = f'{who}\'s {wording.noun(call.f)} ended with "{ending}"'
     holders = [wording.client(one, cluster) for one in calls if is_grant(one) and one.end < call.index]
     return text + "".join(f", after the lock had been granted to {other}" for other in holders[-1:] if other != who)
 

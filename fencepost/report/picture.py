@@ -28,7 +28,6 @@ from fencepost.report.bug_entry import BugEntry
 from fencepost.report.history_view import HistoryView
 from fencepost.report.hold_intervals import Grant
 from fencepost.report.leaders import leaders, while_up
-from fencepost.report.node_lanes import hit_by
 from nemesis.faults.clients import client_name
 from nemesis.kinds import MESSAGE_FAULTS
 
@@ -170,7 +169,7 @@ class _Scene:
             if step is None and (fault.kind in MESSAGE_FAULTS or not is_active):
                 continue
             start = min(end, round(fault.start_s * NANOSECONDS) if step is None else self._times[step - 1])
-            for place, lane in enumerate(hit_by(fault, cluster, self._names) or [OTHER_EVENTS] * bool(step)):
+            for place, lane in enumerate(cluster.hit_by(fault, self._names) or [OTHER_EVENTS] * bool(step)):
                 is_first = step is not None and place == 0
                 text = wording.happening(fault, cluster) if is_first else fault.kind
                 yield Mark(Kind.FAULT, lane, start, end, fault.start, _short(text), step if is_first else None)

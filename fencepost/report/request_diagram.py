@@ -9,13 +9,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import groupby
 from typing import NamedTuple
 
 from checker.claims.catalog import EXCLUSION
 from checker.error_reasons import DIED, KILLED
-from checker.faults.traits import traits
-from checker.service.outages import OUTAGE
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding
 from cluster.wire.log import Record
@@ -23,7 +20,6 @@ from fencepost import vocabulary
 from fencepost.report.call_pairing import Call
 from fencepost.report.history_view import HistoryView
 from fencepost.report.hold_intervals import Grant
-from fencepost.report.node_lanes import NodeLanes
 from fencepost.terminal_escaping import escape_controls
 from nemesis.kinds import MESSAGE_FAULTS
 
@@ -58,8 +54,7 @@ class Row:
     overlap: bool = False
     #: Whether the line is about no single client.
     general: bool = False
-    #: Lanes of nodes: those that a `general` line is about or that gave a call's answer, those that lead from this line
-    #: on, and those that have a fault.
+    #: Earlier releases drew a lane for each node, as the report's picture now does.
     nodes: tuple[int, ...] = ()
     leading: tuple[int, ...] = ()
     faulty: tuple[int, ...] = ()
@@ -81,9 +76,7 @@ class Diagram:
         width = 8 + max([16, *(len(text) for row, text in zip(self.rows, texts, strict=True) if row.arrow)])
         name_width = max(map(len, self.clients)) + 1
         numbers = "".join(f"{name.split()[-1]:<3}" for name in self.clients)
-        nodes = "".join(f"{name}  " for name in self.nodes)
-        heading = f"{' ' * 11}{nodes}client  " if nodes else "   client  "
-        yield f"{heading}{numbers}{' ' * (name_width + width)}{'server' * self.has_requests}".rstrip()
+        yield f"   client  {numbers}{' ' * (name_width + width)}{'server' * self.has_requests}".rstrip()
         for row, text in zip(self.rows, texts, strict=True):
             marks = ("▒█"[row.overlap] if lane in row.holders else "│" for lane in range(len(self.clients)))
             drawn = {
@@ -91,29 +84,8 @@ class Diagram:
                 "reply": f"<╌╌ {text} ".ljust(width, "╌") + "│",
             }.get(row.arrow, "✗ " * row.fault + text)
             name = "" if row.general else self.clients[row.lane].ljust(name_width)
-            lifelines = self._node_marks(row) + "  ".join(marks)
-            yield escape_controls(f"{row.time / NANOSECONDS:7.3f} s  {lifelines}  {name}{drawn}{self._by(row)}")
-        yield " " * 11 + "   ".join(self._legend())
-
-    def _node_marks(self, row: Row) -> str:
-        marks = ("║" if lane in row.leading else "│" for lane in range(len(self.nodes)))
-        cells = (
-            (mark + "✗" * (lane in row.faulty)).ljust(len(name) + 2)
-            for lane, (mark, name) in enumerate(zip(marks, self.nodes, strict=True))
-        )
-        return "".join(cells) + " " * len("client  ") * bool(self.nodes)
-
-    def _by(self, row: Row) -> str:
-        return "" if row.general or not row.nodes else f" ({self.nodes[row.nodes[0]]})"
-
-    def _legend(self) -> Iterator[str]:
-        yield "▒ holds the lock"
-        if any(row.overlap for row in self.rows):
-            yield "█ too many holders"
-        if any(row.leading for row in self.rows):
-            yield "║ leader"
-        if any(row.faulty for row in self.rows):
-            yield "✗ fault"
+            yield escape_controls(f"{row.time / NANOSECONDS:7.3f} s  {'  '.join(marks)}  {name}{drawn}")
+        yield " " * 11 + "▒ holds the lock" + "   █ too many holders" * any(row.overlap for row in self.rows)
 
 
 class _Recording:
@@ -170,47 +142,25 @@ def _client(record: Record) -> int:
 def diagram(
     finding: Finding, view: HistoryView, wire: Sequence[Record], culprit: Record | None = None
 ) -> Diagram | None:
-    """Return the sequence diagram around a finding, or None if it cites no call. `culprit` is the request at fault."""
-    if not finding.operations:
+    """Return the diagram around a finding, or None without calls or requests. `culprit` is the request at fault."""
+    if not finding.operations or not wire:
         return None
-    seen, key, nodes = _Recording(view, wire), finding.key, NodeLanes(view, finding)
+    seen, key = _Recording(view, wire), finding.key
     indexes = {one.index for one in finding.operations}  # a finding about tokens may span keys, and then has none
     calls = [call for call in seen.calls if call.invoke.key == key or call.invoke.index in indexes]
     start, end = _period(finding, calls, None if culprit is None else seen.call(culprit))
-    if finding.details.kind == OUTAGE:
-        start = nodes.cluster.lead_up_ns(start)
     grants = [one for one in view.grants if one.key == key and one.start <= end and one.believed >= start]
     holds = [hold for one in grants for hold in _holds(one, grants, finding, seen, view)]
-    calls = _during(calls, start, end)
-    # With its requests, a refusal may be what did the harm.
-    calls, notes = (calls, []) if wire else _without_repeated_refusals(calls, indexes)
-    rows = [*notes, *_call_rows(seen, calls, grants, nodes), *_message_rows(seen, wire, key, culprit)]
-    rows += [*_fault_rows(seen, nodes, rows), *_hold_rows(holds)]
+    rows = [*_call_rows(seen, _during(calls, start, end), grants), *_message_rows(seen, wire, key, culprit)]
+    rows += [*_fault_rows(seen, rows), *_hold_rows(holds)]
     if not (rows := _shortened(rows, start, end)):
         return None
     allowed = view.options.promises.permits if view.options.promises else 1
-    return _laid_out(rows, holds, nodes, _overlap_start(finding, grants), allowed)
+    return _laid_out(rows, holds, _overlap_start(finding, grants), allowed)
 
 
 def _during(calls: Sequence[Call], start: int, end: float) -> list[Call]:
     return [call for call in calls if call.invoke.time <= end and start <= (call.completion or call.invoke).time]
-
-
-def _without_repeated_refusals(calls: Sequence[Call], cited: set[int]) -> tuple[list[Call], list[Row]]:
-    """Return the calls with only the first of each series of refusals, and rows that count the others."""
-
-    def is_refusal(call: Call) -> bool:
-        return call.invoke.f == "acquire" and _outcome(call) == "held" and call.invoke.index not in cited
-
-    kept: list[Call] = []
-    notes = []
-    for are_refusals, group in groupby(calls, is_refusal):
-        series = list(group)
-        if are_refusals and len(series) > 2:
-            notes.append(Row(series[-1].invoke.time, _NO_CLIENT, f"({len(series) - 1} more refusals)", general=True))
-            del series[1:]
-        kept += series
-    return kept, notes
 
 
 def _overlap_start(finding: Finding, grants: Sequence[Grant]) -> float:
@@ -252,7 +202,7 @@ def _shortened(rows: Sequence[Row], start: int, end: float) -> list[Row]:
     return folded
 
 
-def _laid_out(rows: list[Row], holds: Sequence[_Hold], nodes: NodeLanes, since: float, allowed: int) -> Diagram:
+def _laid_out(rows: list[Row], holds: Sequence[_Hold], since: float, allowed: int) -> Diagram:
     """Return the rows with their lanes and bands. More than `allowed` holders are too many from the time `since` on."""
 
     def holding(time: int) -> list[_Hold]:
@@ -271,13 +221,7 @@ def _laid_out(rows: list[Row], holds: Sequence[_Hold], nodes: NodeLanes, since: 
     for place, row in enumerate(rows):
         holders = tuple(sorted({places[hold.lane] for hold in holding(row.time)}))
         rows[place] = replace(row, lane=places.get(row.lane, 0), holders=holders, overlap=overlaps(row.time))
-    return Diagram([f"client {lane}" for lane in lanes], _with_bands(rows, nodes), nodes.names)
-
-
-def _with_bands(rows: list[Row], nodes: NodeLanes) -> list[Row]:
-    if not nodes.names:
-        return rows
-    return [replace(row, leading=nodes.leading(row.time), faulty=nodes.faulty(row.time)) for row in rows]
+    return Diagram([f"client {lane}" for lane in lanes], rows)
 
 
 def _holds(
@@ -313,7 +257,7 @@ def _outcome(call: Call) -> str:
     return "open" if end is None else textwrap.shorten(end.error or end.type, ERROR_WIDTH, placeholder=" ...")
 
 
-def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant], nodes: NodeLanes) -> Iterator[Row]:
+def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant]) -> Iterator[Row]:
     leases = {one.index: f" for {one.lease / NANOSECONDS:g} s" for one in grants if one.lease}
     plain = {
         "acquire: ok": "acquire: granted",
@@ -337,8 +281,7 @@ def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant],
         if call.completion is not None:
             text = f"{name}: {_outcome(call)}"
             text = plain.get(text, text) + leases.get(call.invoke.index, "")
-            by = nodes.server(call.invoke.index) if nodes.names and not seen.records else ()
-            yield Row(call.completion.time, lane, text, nodes=by)
+            yield Row(call.completion.time, lane, text)
 
 
 def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None, culprit: Record | None) -> Iterator[Row]:
@@ -368,16 +311,13 @@ def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None, cul
                 yield row(f"{kind} '{label}' is delayed", fault=True)
 
 
-def _fault_rows(seen: _Recording, nodes: NodeLanes, drawn: Sequence[Row]) -> Iterator[Row]:
+def _fault_rows(seen: _Recording, drawn: Sequence[Row]) -> Iterator[Row]:
     """Yield the starts and ends of faults. A cluster's search has many clients, and only those `drawn` matter."""
     involved = {row.lane for row in drawn}
-    for event in nodes.events() if nodes.names else ():
-        yield Row(event.time, _NO_CLIENT, event.text, fault=event.fault, general=True, nodes=event.lanes)
     for fault in seen.timeline.faults:
         clients = [int(name.partition("-")[2]) for name in fault.targets if name.startswith("client-")]
-        drawn_above = traits(fault.kind).group != "clients"
-        bystanders = bool(clients) and not any(client in involved for client in clients)
-        if fault.kind in MESSAGE_FAULTS or (nodes.names and (drawn_above or bystanders)):
+        is_of_bystanders = bool(clients) and involved.isdisjoint(clients) and (seen.timeline.nodes or 1) > 1
+        if fault.kind in MESSAGE_FAULTS or is_of_bystanders:
             continue
         for seconds, verb in ((fault.start_s, "starts"), (fault.healing_s, "ends")):
             if seconds is not None:

@@ -142,12 +142,6 @@ class Cluster:
         """Return the faults that were active at any time between two positions."""
         return [fault for fault in self.faults if fault.start <= end and start <= (fault.end or OPEN)]
 
-    def lead_up_ns(self, outage_ns: int) -> int:
-        """Return when the last faults before an outage began: the last one, and those that overlapped it."""
-        earlier = [fault for fault in self.faults if fault.start_s * NANOSECONDS < outage_ns]
-        together = self.between(earlier[-1].start, earlier[-1].start) if earlier else []
-        return min((round(fault.start_s * NANOSECONDS) for fault in together), default=outage_ns)
-
     @staticmethod
     def down(faults: Collection[Fault]) -> set[str]:
         return {node for fault in faults if traits(fault.kind).topology is Topology.DOWN for node in fault.targets}
@@ -165,6 +159,11 @@ class Cluster:
             return False
         unreachable = self.nodes - self.side(node, faults)
         return 2 * len(unreachable) >= self.size
+
+    def hit_by(self, fault: Fault, names: Iterable[str]) -> list[str]:
+        """Return those of the names that a fault hit. A partition hits the nodes that it leaves no majority, if any."""
+        alone = [node for node in self.nodes if fault.cuts and self.lacks_majority(node, [fault])]
+        return sorted(set(names).intersection(alone or fault.targets))
 
     def takes_out(self, fault: Fault, node: str) -> bool:
         """Return whether a fault stops a node, or leaves it without a majority together with those before it."""

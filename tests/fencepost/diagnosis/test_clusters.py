@@ -10,12 +10,12 @@ import pytest
 
 import checker
 from checker import Options, Promises
+from cluster.wire.log import Record
 from fencepost.diagnosis import clusters
-from fencepost.report import bug_entry, explanation, request_diagram
+from fencepost.report import bug_entry, request_diagram
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.history_view import HistoryView
 from tests.fencepost.diagnosis.cluster_histories import (
-    NODES,
     call,
     denied,
     fault,
@@ -24,6 +24,7 @@ from tests.fencepost.diagnosis.cluster_histories import (
     leader,
 )
 from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, SURVIVES, citing, diagnosis_of, finding_of
+from tests.fencepost.report.renewing import explain_finding
 
 ROAMING = Promises(survives=SURVIVES, clock="monotonic")
 
@@ -170,20 +171,19 @@ def test_diverged_replicas_name_the_faults_since_they_agreed():
     assert (found.name, found.when, found.cause) == ("replicas diverged", "n2 was killed", "")
 
 
-def test_the_diagram_has_a_lane_for_each_node_and_none_for_a_bystander():
+def test_the_diagram_has_no_lane_for_a_bystander():
     run = history(*FAILOVER, grant(1, 2, key="other"), fault("client-pause", "client-2", 6, 7))
     view = HistoryView.of(run.events, Options(promises=PINNED))
-    drawn = request_diagram.diagram(finding_of(run, "mutual-exclusion", PINNED), view, ())
-    assert (drawn.nodes, drawn.clients) == (list(NODES), ["client 1", "client 3"])
-    about_nodes = [(row.nodes, row.leading, row.faulty) for row in drawn.rows if row.nodes]
-    assert about_nodes == [((0,), (0,), ()), ((0,), (), (0,)), ((2,), (2,), (0,)), ((2,), (2,), (0,))]
+    wire = [Record(0, 4_997_000_000, "request", "client-1", "n1", 1, "PUT")]
+    drawn = request_diagram.diagram(finding_of(run, "mutual-exclusion", PINNED), view, wire)
+    assert drawn.clients == ["client 1", "client 3"]
 
 
 @pytest.mark.parametrize(("promises", "node"), [(PINNED, "n2"), (replace(ROAMING, connects_to="any"), "n1")])
 def test_the_steps_name_the_leader_if_the_client_chose_its_own_node(promises, node):
     run = history(leader(0, "n1"), grant(5, 2), *FAILOVER[2:])
     finding = finding_of(run, "mutual-exclusion", promises)
-    told = explanation.explain_finding(finding.claim, finding, run.events, Options(promises=promises))
+    told = explain_finding(finding.claim, finding, run.events, Options(promises=promises))
     assert re.search(f"(through|by) {node}", next(step.what for step in told.steps if "granted" in step.what))
 
 

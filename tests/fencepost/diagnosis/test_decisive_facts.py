@@ -15,8 +15,7 @@ from fencepost.diagnosis.clusters import diagnose, wording
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.findings import same_bug
 from fencepost.locktest.results import bug_entries
-from fencepost.report import bug_entry, phrases, request_diagram
-from fencepost.report.history_view import HistoryView
+from fencepost.report import bug_entry, phrases
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report, step_table
 from fencepost.scenario.replay_code_lookup import stored_compose_file
@@ -84,16 +83,6 @@ def test_storage_is_blamed_only_if_no_lock_survived_the_restart(survives):
 def test_a_lost_renewal_is_the_bug_that_0_2_0_named_otherwise(former, tmp_path):
     entry = recorded_clusters.load("ra-lost-renewal").entry(tmp_path)
     assert same_bug.in_a_replay(bug_entry.BugEntry(EXCLUSION, "", diagnosis=former), [EXCLUSION], [entry])
-
-
-@pytest.mark.parametrize("name", ["ra-336", "ra-searched-renewal"])
-def test_a_diagram_has_the_faults_and_few_refusals(name):
-    recording = recorded_clusters.load(name)
-    view = HistoryView.of(recording.events, Options(promises=recording.promises))
-    texts = [row.text for row in request_diagram.diagram(recording.violation()[0], view, ()).rows]
-    assert any("cut off" in text for text in texts)
-    assert texts.count("acquire: refused") <= 2
-    assert not any(text.endswith(" fail") for text in texts)
 
 
 def test_a_replica_that_stays_behind_is_one_entry_with_its_own_log(tmp_path):

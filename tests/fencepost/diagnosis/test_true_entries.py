@@ -7,8 +7,12 @@ import msgspec
 import pytest
 from rich.console import Console
 
+from checker import Options
+from cluster.wire.log import Record
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
+from fencepost.report import request_diagram
+from fencepost.report.history_view import HistoryView
 from fencepost.runs import runner
 from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
 from tests.sampling import first_quick
@@ -79,11 +83,14 @@ def test_it_notices_a_changed_number_or_node_and_an_unknown_statement_in_prose(n
                 fact_check.check({row: changed}, run)
 
 
-def test_it_notices_a_row_of_a_diagram_in_another_lane_or_at_another_time(tmp_path):
+def test_it_notices_a_row_of_a_diagram_in_another_lane_or_at_another_time():
     name = "ra-lost-renewal"
-    diagram, run = msgspec.to_builtins(recorded_clusters.load(name).entry(tmp_path).diagram), raw_run(name)
+    recording, run = recorded_clusters.load(name), raw_run(name)
+    view = HistoryView.of(recording.events, Options(promises=recording.promises))
+    wire = [Record(0, 10**12, "request", "client-0", "lock1", 1, "after the violation")]
+    diagram = msgspec.to_builtins(request_diagram.diagram(recording.violation()[0], view, wire))
     for row in (row for row in diagram["rows"] if not row["general"]):
-        for change in ({"lane": 1 - row["lane"]}, {"time": row["time"] + 10**6}, {"faulty": [2]}, {"leading": [2]}):
+        for change in ({"lane": 1 - row["lane"]}, {"time": row["time"] + 10**6}):
             with pytest.raises(AssertionError):
                 fact_check.check({"diagram": diagram | {"rows": [row | change]}}, run)
 

@@ -20,6 +20,7 @@ from fencepost.scenario import adapters
 from fencepost.store import index
 from tests.checker import script
 from tests.fencepost.releases.repository import SCENARIO, git, make, wheel_of
+from tests.fencepost.report.renewing import explain_finding
 from tests.fencepost.started import finish, start
 from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
@@ -102,7 +103,7 @@ def test_an_excerpt_keeps_the_holder_whose_expiry_started_a_waiters_lease(broken
         "0 acquire a\n0 ok\n1 acquire a\n@ 2.1\n1 ok\n@ 3\n2 acquire a\n2 ok\n@ 9\n3 acquire a\n3 ok"
     )
     claim, violation = explanation.worst_first(checker.check(events, options=checker.Options(0.01)))[0]
-    told = explanation.explain_finding(claim, violation, events, 0.01)
+    told = explain_finding(claim, violation, events, 0.01)
     history_excerpt.write(RunFolder(broken / "store/latest"), events, violation, told, RunFolder(tmp_path))
     kept = checker.read(tmp_path / "history.jsonl")
     assert checker.check(kept, ["mutual-exclusion"]).violated

@@ -1,19 +1,32 @@
 """Histories in which a holder renews its lease, and their explanations."""
 
+from dataclasses import replace
+
 import msgspec
 
 import checker
 from checker import Options
 from checker.history import NEMESIS, Event
-from fencepost.report import explanation
+from fencepost.report import explanation, run_entries
+from fencepost.report.descriptions import Recorded
+from fencepost.report.history_view import HistoryView
+from fencepost.stored_results import finding_of
 
 S = 1_000_000_000
+
+
+def explain_finding(claim, finding, events, clock_error=0.0, wire=()):
+    """Explain a finding, which may be in its stored form. `clock_error` may be all the options of its check."""
+    finding = replace(finding_of(finding, claim), claim=claim)
+    options = clock_error if isinstance(clock_error, Options) else Options(clock_error)
+    run = Recorded(finding, HistoryView.of(events, options), wire)
+    return explanation.of_entry(run_entries.entry_of(run), run)
 
 
 def explained(events, options=Options(), wire=(), claims=checker.DEFAULT_CLAIMS):  # noqa: B008
     results = checker.check(events, claims, options)
     found = explanation.worst_first(results)
-    return [(finding, explanation.explain_finding(claim, finding, events, options, wire)) for claim, finding in found]
+    return [(finding, explain_finding(claim, finding, events, options, wire)) for claim, finding in found]
 
 
 class Script:

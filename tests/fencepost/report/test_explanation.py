@@ -15,6 +15,7 @@ from fencepost.report.call_pairing import pair
 from fencepost.report.phrases import format_seconds
 from tests.fencepost.pages import Page
 from tests.fencepost.report import wording
+from tests.fencepost.report.renewing import explain_finding
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import fencepost, written
 from tests.fencepost.violations import TWO_HOLDERS, two_holders
@@ -25,7 +26,7 @@ def told(script: Script, *claims: str) -> explanation.Explanation:
     results = checker.check(events, claims or ("linearizable", "mutual-exclusion", "fencing")).to_dict()
     found = explanation.first_violation(results)
     assert found is not None
-    return explanation.explain_finding(*found, events)
+    return explain_finding(*found, events)
 
 
 def test_explanations_are_worded_as_recorded():
@@ -54,7 +55,7 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     events = script.events()
     options = checker.Options(promises=Promises(lease="never"))
     found = explanation.first_violation(checker.check(events, ("mutual-exclusion",), options).to_dict())
-    tale = explanation.explain_finding(*found, events)
+    tale = explain_finding(*found, events, options)
     assert "lease" not in found[1]["message"].replace("released", "")
     assert format_seconds(tale.both[1] - tale.both[0]) == lasts
     assert "lease" not in repr((tale.headline, tale.steps, tale.meaning)).replace("release", "")
@@ -106,8 +107,8 @@ def test_results_are_explained_alike_as_objects_and_as_stored():
     events = two_holders().events()
     results = checker.check(events)
     stored = explanation.first_violation(json.loads(json.dumps(results.to_dict())))
-    as_object = explanation.explain_finding(*explanation.worst_first(results)[0], events, checker.Options())
-    assert explanation.explain_finding(*stored, events, clock_error=0.0) == as_object
+    as_object = explain_finding(*explanation.worst_first(results)[0], events, checker.Options())
+    assert explain_finding(*stored, events, clock_error=0.0) == as_object
 
 
 def test_the_diagram_notes_faults_and_leaders_in_order():

@@ -12,6 +12,7 @@ from fencepost.report import explanation as story
 from fencepost.report.history_view import HistoryView
 from tests.checker import script
 from tests.checker.compare import waiting_history_of
+from tests.fencepost.report.renewing import explain_finding
 
 MS = 1_000_000
 TWO = "0 acquire a\n0 ok\n@ {}\n1 acquire a\n1 ok\n@ 20\n2 inspect a"
@@ -60,7 +61,7 @@ def test_bars_follow_the_promises(second_s, promises, overlaps):
 def test_the_overlap_of_a_waiter_whose_lease_started_late_is_drawn(tokens):
     text = "0 acquire a\n0 ok {}\n1 acquire a\n@ 2.1\n1 ok {}\n@ 3\n2 acquire a\n2 ok {}\n@ 9\n3 inspect a"
     events = script.events(text.format(*tokens))
-    explanation = story.explain_finding(*story.first_violation(checker.check(events).to_dict()), events)
+    explanation = explain_finding(*story.first_violation(checker.check(events).to_dict()), events)
     assert explanation.both == (3_001 * MS, 4_000 * MS)
     assert [(one.client, one.end // MS) for one in grants_of(events, Options())[1:]] == [(1, 4_000), (2, 5_000)]
 

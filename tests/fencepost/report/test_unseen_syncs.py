@@ -7,6 +7,7 @@ from checker.faults.unseen_syncs import CAVEAT, EVIDENCE
 from checker.severity import headline_of
 from fencepost.locktest.judging.attempt import headline
 from fencepost.report import explanation
+from tests.fencepost.report.renewing import explain_finding
 from tests.fencepost.synthetic import Script
 
 
@@ -21,6 +22,6 @@ def test_only_a_violation_after_such_a_cut_has_the_caveat(cut_ms, evidence, mark
         script.nemesis(cut_ms + step, "power-cut", fault="f1", action=action, targets=["n1"], evidence=evidence)
     results = checker.check(script.events(), ["mutual-exclusion"])
     ((claim, finding),) = explanation.worst_first(results)
-    explained = explanation.explain_finding(claim, finding, script.events())
+    explained = explain_finding(claim, finding, script.events())
     for text in (finding.message, headline(finding), explained.headline, headline_of(results)):
         assert text.count(CAVEAT) == marked

@@ -233,6 +233,8 @@ def _outlived(run, client, lease, length):
 
 
 def _ended_with(run, client, noun, result):
+    if run.last(run.cited[-1])["type"] == "info":
+        return [call for call in run.made(noun, client, run.cited[-1:]) if _raised(run, call, result)]
     kind, error = next(ending for start, ending in RESULTS.items() if re.match(start, result))
     calls = (call for call in run.made(noun, client, run.cited[-1:]) if re.fullmatch(kind, run.last(call)["type"]))
     return [call for call in calls if error is None or re.fullmatch(error, run.error(call))]

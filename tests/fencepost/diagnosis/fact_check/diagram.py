@@ -1,10 +1,9 @@
-"""Checks that each row of a sequence diagram is an event of its time and lane, and its bands of holders and nodes."""
+"""Checks that each row of a sequence diagram is an event of its time and lane, and its bands of holders."""
 
 import contextlib
 import re
 
 from tests.fencepost.diagnosis.fact_check import seen
-from tests.fencepost.diagnosis.fact_check.clusters import can_have_decided
 from tests.fencepost.diagnosis.fact_check.run import ROUNDING_S, label, lasts, quotes, seconds, value
 
 _RESULTS = {
@@ -17,7 +16,7 @@ _FATES = {"delayed": "held", "lost": "dropped", "not executed": "rejected"}
 
 
 def check(diagram, run):
-    clients, nodes = [int(name.split()[1]) for name in diagram["clients"]], diagram["nodes"]
+    clients = [int(name.split()[1]) for name in diagram["clients"]]
     times = [row["time"] for row in diagram["rows"]]
     assert times == sorted(times)
     for place, row in enumerate(diagram["rows"]):
@@ -26,26 +25,14 @@ def check(diagram, run):
         if row["general"]:
             assert _is_general(row, diagram["rows"][:place], run), said
         else:
-            node = next((nodes[lane] for lane in row["nodes"]), None)
-            assert _is_of_client(row, clients[row["lane"]], node, run), said
+            assert _is_of_client(row, clients[row["lane"]], run), said
         assert all(run.holding(clients[lane], time_s) for lane in row["holders"]), f"holders at {said}"
-        assert {nodes[lane] for lane in row["leading"]} <= {*run.leaders(end_s=time_s + ROUNDING_S)}, (
-            f"leader at {said}"
-        )
-        active = run.active(time_s, time_s + ROUNDING_S) if row["faulty"] else ()
-        hit = {
-            node for fault in active for node in nodes if node in run.targets(fault) or run.is_minority(node, [fault])
-        }
-        assert {nodes[lane] for lane in row["faulty"]} <= hit, f"faults at {said}"
 
 
 def _is_general(row, above, run):
     text, time_s = row["text"], seconds(row)
     if found := re.fullmatch(r"(\d+) holders at once", text):
         return len(row["holders"]) <= int(found[1]) <= len(run.holding(None, time_s))
-    if found := re.fullmatch(r"\((\d+) more refusals\)", text):
-        errors = [run.error(call) for call in run.on_lock if run.start_s(call) <= time_s]
-        return set(errors[-1 - int(found[1]) :]) == {"held"}
     if found := re.fullmatch(r"\((?:last (\d+) lines repeated (\d+) more times|(\d+) lines omitted: .*)\)", text):
         since = above[-1]["time"]
         events = sum(since <= one["time"] <= row["time"] for one in (*run.events, *run.wire.values()))
@@ -58,7 +45,7 @@ def _is_general(row, above, run):
     return False
 
 
-def _is_of_client(row, client, node, run):
+def _is_of_client(row, client, run):
     text, time_s = row["text"], seconds(row)
     messages = [one for one in run.wire.values() if (one["time"], one["client"]) == (row["time"], f"client-{client}")]
 
@@ -74,7 +61,7 @@ def _is_of_client(row, client, node, run):
         return time_s in map(run.start_s, run.made(found[1], client, run.ends))
     if found := re.fullmatch(r"(\S+): (.*?)(?:(?<=granted) for (\S+ s))?", text):
         ended = (call for call in run.made(found[1], client, run.ends) if run.end_s(call) == time_s)
-        return any(_has_result(run, call, found[2], found[3]) and can_have_decided(run, call, node) for call in ended)
+        return any(_has_result(run, call, found[2], found[3]) for call in ended)
     if text == "has died without a release":
         return any(
             run.start_s(one) == time_s and run.error(one) in ("killed", "died") for one in run.made("end", client)

@@ -15,7 +15,6 @@ from fencepost.audit import verification
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results import result as results
-from fencepost.report.explanation import explain_finding
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.stored_run import StoredRun
@@ -24,6 +23,7 @@ from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.judging import constructed_results
 from tests.fencepost.locktest.stories import TERMS, Story, without_docker  # noqa: F401
+from tests.fencepost.report.renewing import explain_finding
 from tests.fencepost.suites.made_up_runs import night
 from tests.sampling import first_quick
 
