@@ -48,6 +48,11 @@ class LogFollower:
         self._thread.join(DRAIN_BUDGET_S)
 
 
+def frames(connection: Any) -> Iterator[tuple[bool, bytes]]:
+    """Yield the output of an attached container without a terminal, each with whether it is of standard error."""
+    return _unframed(_pieces(connection))
+
+
 def _pieces(connection: Any) -> Iterator[bytes]:
     """Yield what has arrived, until the connection ends."""
     more = select.poll()
@@ -63,8 +68,8 @@ def _unframed(pieces: Iterable[bytes]) -> Iterator[tuple[bool, bytes]]:
     pending = bytearray()
     for piece in pieces:
         pending += piece
-        for stream, frames in itertools.groupby(_take_frames(pending), key=lambda frame: frame[0]):
-            yield stream == STDERR, b"".join(content for _, content in frames)
+        for stream, alike in itertools.groupby(_take_frames(pending), key=lambda frame: frame[0]):
+            yield stream == STDERR, b"".join(content for _, content in alike)
 
 
 def _take_frames(pending: bytearray) -> Iterator[tuple[int, bytearray]]:

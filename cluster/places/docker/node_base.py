@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -40,7 +41,9 @@ class ContainerNode:
         self._name = name
         self._container = container
         self._follower: LogFollower | None = None
-        self._wall: TreeClock | HelperClock | None = None  # of the current process
+        #: The wall clock of the current process, once it has been opened, and that process.
+        self._wall: tuple[asyncio.Task[TreeClock | HelperClock], int] | None = None
+        self._is_shifted = False
         self._pid: int | None = None
         self._doomed = False  # signalled to exit, but possibly still alive
         #: How many changes were requested, in all and before the engine last reported the container as running.
@@ -55,7 +58,7 @@ class ContainerNode:
             if await self.state() is not ProcessState.DEAD:
                 return
             await self._ensure_container()
-            self._doomed, self._wall, self._pid = False, None, None
+            self._doomed, self._is_shifted, self._pid = False, False, None
             await self.follow_log()
             await self.start_created()
 
@@ -178,6 +181,7 @@ class ContainerNode:
 
     async def shift_wall_clock(self, setting: ClockSetting) -> None:
         async with self._lock:
+            self._is_shifted = True
             await patching(partial((await self._clock()).shift, setting.step_ns, setting.rate))
 
     async def wall_clock_offset(self) -> ClockOffset:
@@ -187,15 +191,27 @@ class ContainerNode:
     async def reset_wall_clock(self) -> None:
         async with self._lock:
             # A restarted process has the true time.
-            if self._wall is not None and await self.state() is not ProcessState.DEAD:
-                await patching(self._wall.reset)
+            if self._is_shifted and await self.state() is not ProcessState.DEAD:
+                await patching((await self._clock()).reset)
+
+    async def open_wall_clock(self) -> None:
+        """Get ready to shift the clock at once. A fault reports it if that fails."""
+        with contextlib.suppress(PlaceError):
+            await self._clock()
 
     async def _clock(self) -> TreeClock | HelperClock:
         if self._container is None or not (pid := (await self._containers.inspect(self._container))["Pid"]):
             raise PlaceError(f"cannot access the clock of {self._name}: it is not running")
-        if self._wall is None:
-            self._wall = await patching(partial(open_clock, self._containers, self._name, self._container, pid))
-        return self._wall
+        if self._wall is None or self._wall[1] != pid:
+            opening = patching(partial(open_clock, self._containers, self._name, self._container, pid))
+            self._wall = asyncio.create_task(opening), pid
+        wall = self._wall
+        try:
+            return await asyncio.shield(wall[0])
+        except PlaceError:
+            if self._wall is wall:
+                self._wall = None
+            raise
 
     async def _kill(self) -> None:
         self._doomed = True

@@ -16,6 +16,7 @@ from docker.models.images import Image
 from cluster.code_identity import Subject, git
 from cluster.container_spec import split_reference
 from cluster.errors import PlaceError
+from cluster.image.content import machine_name
 from cluster.places.docker import image_build
 from cluster.places.docker.engine import error_text, explained, has_image
 from cluster.systems import version_selection
@@ -56,16 +57,28 @@ def _all_from_conda(system: System) -> bool:
     return all(map(system.environment.program, system.helpers))
 
 
-def pull_if_missing(client: docker.DockerClient, reference: str, say: Callable[[str], object]) -> None:
-    if has_image(client, reference):
+def pull_if_missing(
+    client: docker.DockerClient, reference: str, say: Callable[[str], object], platform: str | None = None
+) -> None:
+    """Pull an image unless it is there, and for the `platform`, such as linux/amd64. Raises PlaceError."""
+    if has_image(client, reference) and (platform is None or _is_for(client, reference, platform)):
         return
-    say(f"pulling {reference}")
+    wanted = reference if platform is None else f"{reference} for {platform}"
+    say(f"pulling {wanted}")
     try:
-        client.images.pull(reference)
+        client.images.pull(reference, platform=platform)
     except (DockerException, requests.RequestException) as problem:
         raise PlaceError(
-            f"the image {reference} is not available locally and can't be pulled: {error_text(problem)}"
+            f"the image {wanted} is not available locally and can't be pulled: {error_text(problem)}"
         ) from problem
+
+
+def _is_for(client: docker.DockerClient, reference: str, platform: str) -> bool:
+    system, *architecture = platform.split("/")
+    with explained(f"the image {reference} could not be inspected"):
+        found = client.images.get(reference).attrs
+    is_same_processor = not architecture or machine_name(found["Architecture"]) == machine_name(architecture[0])
+    return is_same_processor and found["Os"] == system.lower()
 
 
 def subject(reference: str, found: Image, context: Path | None = None) -> Subject:

@@ -92,6 +92,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         self._reaper = Reaper("cluster.places.docker.reaper", self.run, str(self._folder))
         self._nodes: dict[str, N] = {}
         self._equipment: frozenset[Capability] = frozenset()
+        self._opening_clocks: set[asyncio.Task[None]] = set()
 
     def equip(self, capabilities: Collection[Capability]) -> None:
         self._equipment = usable(capabilities, self.system)
@@ -105,6 +106,9 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
                 raise PlaceError(f"the clean-up process could not be started: {problem}") from problem
             image = await engine.call("the image", image_build.ensure, engine.client, logger.info, self._agent_image)
             await self._launch(Containers(engine, self.run, self._folder, image))
+            for node in self.nodes:
+                self._open_clock(node)
+            await asyncio.shield(asyncio.gather(*self._opening_clocks))
             if Capability.HOST_CLIENTS in self._equipment:
                 nodes = {node: self.client_address(node) for node in self.nodes}
                 agents = {node: network.control for node, network in self._networks.by_node.items()}
@@ -134,6 +138,14 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
 
     async def start_node(self, node: str) -> None:
         await self._node(node).start()
+        self._open_clock(node)
+
+    def _open_clock(self, node: str) -> None:
+        """Get ready for the run's clock faults in the background, so that neither a restart nor a fault waits."""
+        if Capability.TURN_WALL_CLOCKS in self._equipment:
+            opening = asyncio.create_task(self._node(node).open_wall_clock())
+            self._opening_clocks.add(opening)
+            opening.add_done_callback(self._opening_clocks.discard)
 
     async def kill_node(self, node: str) -> None:
         await self._node(node).kill()
@@ -224,6 +236,8 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         engine = self._engine
         if engine is None:
             return
+        if self._opening_clocks:  # a helper that is created later would not be removed
+            await asyncio.wait(self._opening_clocks, timeout=SETTLE_BUDGET_S)
         await engine.settle(SETTLE_BUDGET_S)
         problems: list[str] = []
         try:

@@ -4,7 +4,8 @@ A server is often several processes: PostgreSQL has one per connection, and an e
 its child. A fork inherits its parent's patched vDSO, so it is shifted from birth and must be healed too. `exec` maps a
 fresh vDSO, so a program started during a fault has the true time until the next change.
 
-Run as a module, it applies one call to PID 1: '["shift", 1000000000]'. It needs only the standard library.
+Run as a module, it applies each line of its input, such as ["shift", 1000000000], to PID 1, and prints a line with the
+result and the error. It needs only the standard library.
 """
 
 from __future__ import annotations
@@ -48,6 +49,9 @@ class TreeClock:
 
     def __init__(self, pid: int) -> None:
         self._pid = pid
+
+    def ping(self) -> None:
+        """Do nothing. The answer shows that a helper is ready."""
 
     def shift(self, step_ns: int, rate: float = 1.0) -> None:
         """Add `step_ns` to the clock, and let it run at `rate` from now on."""
@@ -97,8 +101,9 @@ async def patching(step: Callable[[], T]) -> T:
 
 
 if __name__ == "__main__":
-    method, *arguments = json.loads(sys.argv[1])
-    try:
-        print(json.dumps(getattr(TreeClock(1), method)(*arguments)))
-    except VdsoError as error:
-        sys.exit(str(error))
+    for request in sys.stdin:
+        method, *arguments = json.loads(request)
+        try:
+            print(json.dumps([getattr(TreeClock(1), method)(*arguments), None]), flush=True)
+        except VdsoError as error:
+            print(json.dumps([None, str(error)]), flush=True)

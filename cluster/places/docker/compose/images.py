@@ -43,7 +43,7 @@ def reference(service: Document) -> str:
         return str(service["image"])
     if PREBUILT in service:
         return str(service[PREBUILT])
-    build = json.dumps(_without_outputs(service["build"]), sort_keys=True)
+    build = json.dumps(_without_outputs(service["build"]) | _platform(service), sort_keys=True)
     return f"{REPOSITORY}:{hashlib.sha256(build.encode()).hexdigest()[:12]}"
 
 
@@ -67,7 +67,7 @@ def share_builds(project: Document, default_name: str) -> None:
     builders = _builders(project)
     for service in project["services"].values():
         if "build" not in service and (builder := builders.get(_full_name(service.get("image", "")))):
-            service["build"] = builder["build"]
+            service |= {"build": builder["build"]} | _platform(builder) | _platform(service)
         for hook in service.get("pre_start", ()):
             if builder := builders.get(_full_name(hook.get("image", ""))):
                 hook["image"] = reference(builder)
@@ -76,6 +76,9 @@ def share_builds(project: Document, default_name: str) -> None:
 def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], object]) -> None:
     """Pull missing images. Always build, so that changed source is never served from an old image."""
     names = {reference(service): name for name, service in reversed(project["services"].items())}
+    platforms = {
+        reference(service): _platform(service) for service in project["services"].values() if _platform(service)
+    }
     private = {tag: reference(builder) for tag, builder in _builders(project).items()}
     private |= {f"service:{name}": reference(service) for name, service in project["services"].items()}
     builds, order = {}, graphlib.TopologicalSorter[str]()
@@ -95,11 +98,13 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
         for image in images:
             if image == PYTHON:
                 image_build.tag_base(client, image, say)
+            platform = platforms.get(image, {})
             if image not in builds:
-                node_image.pull_if_missing(client, image, say)
+                is_local = image == PYTHON or PREBUILT in project["services"][names[image]]
+                node_image.pull_if_missing(client, image, say, None if is_local else platform.get("platform"))
                 continue
             say(f"building the image of {names[image]}")
-            service = {"image": image, "build": builds[image]}
+            service = {"image": image, "build": builds[image], **platform}
             document = {"services": {"image": service}, "secrets": project.get("secrets", {})}
             compose_cli.run(["-p", "fencepost", "-f", "-", "build"], document, os.environ | _NO_ATTESTATIONS)
 
@@ -121,6 +126,17 @@ def _builders(project: Document) -> dict[str, Document]:
         if "build" in service
         for tag in filter(None, (service.get("image"), *service["build"].get("tags", ())))
     }
+
+
+def common_platform(project: Document) -> str | None:
+    """Return the `platform` of the project's services, if they name only one."""
+    named = {platform for service in project["services"].values() for platform in _platform(service).values()}
+    return named.pop() if len(named) == 1 else None
+
+
+def _platform(service: Document) -> dict[str, str]:
+    """Return the service's `platform` as a setting; nothing if it has none."""
+    return {"platform": service["platform"]} if service.get("platform") else {}
 
 
 def _without_outputs(build: Document) -> Document:

@@ -133,7 +133,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             image_build.ensure(client, say, image_build.AGENTS)
             images.ensure(client, loaded, say)
             if deployment.previous is not None:
-                node_image.pull_if_missing(client, deployment.previous, say)
+                platform = images.common_platform(loaded)
+                node_image.pull_if_missing(client, deployment.previous, say, platform)
         if system is None:
             return
         entries = project.node_services(loaded, deployment.services, system.name)

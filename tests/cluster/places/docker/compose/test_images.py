@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import uuid
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -107,3 +108,32 @@ def test_an_audit_names_an_image_by_its_id_and_by_its_registry_digest():
         {"name": "lock 1.2", "digest": {"sha256": "aa"}},
         {"name": "registry.test:5000/lock", "digest": {"sha256": "bb"}},
     ]
+
+
+@pytest.mark.slow
+@pytest.mark.containers
+@pytest.mark.usefixtures("compose")
+def test_an_image_is_built_for_the_platform_of_its_service(tmp_path):
+    services = ""
+    for name in ("amd64", "arm64"):  # the legacy builder's cache ignores the platform, so each has its own file
+        (tmp_path / name).write_text(f"FROM scratch\nCOPY {name} /{uuid.uuid4().hex}\n")
+        services += f"  {name}: {{build: {{context: ., dockerfile: {name}}}, platform: linux/{name}}}\n"
+    loaded = load(tmp_path, f"services:\n{services}")
+    built = {name: images.reference(service) for name, service in loaded["services"].items()}
+    try:
+        images.ensure(compose_engine(), loaded, print)
+        assert [compose_engine().images.get(image).attrs["Architecture"] for image in built.values()] == list(built)
+    finally:
+        for image in set(built.values()):
+            if compose_engine().images.list(image):
+                compose_engine().images.remove(image, force=True)
+
+
+@pytest.mark.parametrize(
+    ("platform", "pulled"), [(None, []), ("linux/x86_64", []), ("linux/arm64/v8", ["linux/arm64/v8"])]
+)
+def test_an_image_for_another_platform_is_pulled(platform, pulled):
+    client = mock.Mock(**{"images.get.return_value.attrs": {"Os": "linux", "Architecture": "amd64"}})
+    services = {"job": {"image": "redis:7"}, "lock": {"image": "redis:7", "platform": platform}}
+    images.ensure(client, {"services": services}, print)
+    assert [call.kwargs["platform"] for call in client.images.pull.call_args_list] == pulled

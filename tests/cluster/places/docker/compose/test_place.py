@@ -10,10 +10,10 @@ import uuid
 import pytest
 
 from cluster.container_spec import Deployment
-from cluster.places.base import Clock, ClockSetting, Link
+from cluster.places.base import Capability, Clock, ClockSetting, Link
 from cluster.places.docker import clock
 from cluster.places.docker.compose.place import ComposePlace
-from cluster.places.docker.engine import NODE_ROLE
+from cluster.places.docker.engine import CLOCK_ROLE, NODE_ROLE, ROLE_LABEL, RUN_LABEL
 from cluster.readiness import await_ready
 from cluster.systems.base import Address
 from cluster.systems.redis import Redis
@@ -72,7 +72,17 @@ async def test_a_project_keeps_its_settings_and_its_faults(tmp_path, monkeypatch
         await restart_keeps_address_data_and_partition(place)
         await clock_shifts_and_heals(place, "n1")
         monkeypatch.setattr(clock, "patchable", lambda *_: False)  # as for a user other than root
-        await clock_shifts_and_heals(place, "n2")
+        place.equip({Capability.TURN_WALL_CLOCKS})
+        seen = set()
+        for _ in range(2):
+            await place.kill_node("n2")
+            await place.start_node("n2")
+            async with asyncio.timeout(PATIENCE_S):  # its helper starts before any fault asks for it
+                while not clock_helpers(place) - seen:
+                    await asyncio.sleep(0.1)
+            seen |= clock_helpers(place)
+            await serving(place)
+            await clock_shifts_and_heals(place, "n2")
     finally:
         await place.close()
     assert left(place.run) == compose_engine().volumes.list(filters={"name": place.run}) == []
@@ -123,6 +133,11 @@ async def restart_keeps_address_data_and_partition(place):
     assert (await place.system.read_info(address, PATIENCE_S))["connected_slaves"] == "0"
     await place.set_cuts([])
     assert await place.probe_link(link, PATIENCE_S)
+
+
+def clock_helpers(place):
+    labels = [f"{RUN_LABEL}={place.run}", f"{ROLE_LABEL}={CLOCK_ROLE}"]
+    return {running["Id"] for running in compose_engine().api.containers(filters={"label": labels})}
 
 
 async def clock_shifts_and_heals(place, node):
