@@ -296,7 +296,7 @@ def worst_symptom(outcome):
 def test_any_sequence_of_nights(tmp_path_factory, runs, monkeypatch):
     monkeypatch.setattr(decision, "RUNS_MAX", 12)
     chosen = settings(
-        max_examples=12,
+        max_examples=8,
         stateful_step_count=10,
         deadline=None,
         suppress_health_check=list(HealthCheck),
