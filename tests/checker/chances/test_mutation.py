@@ -7,14 +7,18 @@ from itertools import product
 import pytest
 
 import checker
-from checker.chance_counts import GUARANTEES, ONE_HOLDER
+from checker.chance_counts import GUARANTEES, LOST_LOCK, ONE_HOLDER, TOKENS
+from checker.promises import EVERYTHING
 from fencepost.atomic_files import write_json
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import judging
+from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import load
+from tests.checker import script
 from tests.checker.chances import mutations
+from tests.checker.claims.timed_lines import LEADER, acquire, elected, fault
 from tests.checker.samples import sizes
 from tests.fencepost.locktest import replay
 
@@ -76,7 +80,18 @@ def test_a_sample_of_recorded_locks(tmp_path):
 @pytest.mark.slow
 def test_all_recorded_locks(tmp_path):
     tried = in_recordings(RECORDINGS, tmp_path, runs=12, calls=1)
-    assert set(tried) == set(product(GUARANTEES, ("chance", "blind")))
+    assert {(ONE_HOLDER, "blind"), *product(GUARANTEES, ["chance"])} <= set(tried)
+
+
+@pytest.mark.parametrize(("survives", "sort"), [(EVERYTHING, "chance"), ((), "blind")])
+def test_a_check_and_a_token_after_a_failover(survives, sort):
+    lines = [LEADER, *acquire(1, 1, "ok 1", lease_s=2), *fault("kill", "n2", 2, 3), elected(3, "n3")]
+    lines += [*acquire(3.5, 2, "ok 2"), (4, "1 lost a 1"), (4.1, "1 ok")]
+    events = script.events("".join(f"@ {at}\n{line}\n" for at, line in lines))
+    options = checker.Options(promises=checker.Promises(tokens="per-key", survives=survives), nodes=3)
+    tried = Counter()
+    assert not list(mutations.disagreements(events, mutations.judge_of(Rules(("told", "fencing"), options)), tried))
+    assert set(tried) == {(TOKENS, sort), (LOST_LOCK, sort)}
 
 
 @sizes(1, 20)
@@ -85,7 +100,7 @@ def test_simulated_clusters(histories, tmp_path):
     for seed in range(histories):
         draws = random.Random(seed)
         faults = (
-            f"{{fault: {fault}, at: {1 + 2 * place}s, for: 1s}}" for place, fault in enumerate(draws.sample(FAULTS, 3))
+            f"{{fault: {kind}, at: {1 + 2 * place}s, for: 1s}}" for place, kind in enumerate(draws.sample(FAULTS, 3))
         )
         wait = draws.choice(("0s", "2s"))
         (file := tmp_path / f"{seed}.yaml").write_text(
