@@ -14,7 +14,9 @@ from itertools import islice
 
 from checker.claims import availability, ghost_locks, hangs, progress, recovery, waits
 from checker.claims.claim import Case
+from checker.faults.disturbed_time import cited_calls
 from checker.faults.fault_scope import FOREVER
+from checker.faults.threats import UNKNOWN_QUORUM, doubted
 from checker.history import OPEN
 from checker.operations import refused
 from checker.service import slow_service
@@ -61,6 +63,8 @@ def with_outages(results: Mapping[str, ClaimResult], case: Case) -> dict[str, Cl
         if claim == judge.labels.of_service:
             result = replace(result, exempt_outages=(*result.exempt_outages, *judge.exempt()))
         judged[claim] = slow_service.measured(result, case.history, case.exemptions)
+    if progress.CLAIM in results:
+        judged[progress.CLAIM] = judge.without_undecided(results[progress.CLAIM])
     return judged
 
 
@@ -121,7 +125,7 @@ class _Judge:
         """Yield the series that show one outage: they have one label, and overlap the first."""
         labelled: defaultdict[tuple[str, str, str | None], list[list[Outage]]] = defaultdict(list)
         for outage in sorted(self._found.outages, key=lambda outage: outage.calls[0].index):
-            if self._is_undecided(outage):
+            if self._is_undecided(outage.owed.since, outage.last.last_time):
                 continue
             kind = self.labels.kind(outage)
             groups = labelled[kind, outage.last.f, outage.last.key if kind == KEEPS_FAILING else None]
@@ -131,10 +135,22 @@ class _Judge:
                 groups.append([outage])
         return islice((views for groups in labelled.values() for views in groups), OUTAGES_MAX)
 
-    def _is_undecided(self, outage: Outage) -> bool:
-        """Return whether the calls failed during a stall for which only a fixed quorum could be blamed."""
-        stalls = (event for event, wait in self._recorded if self._waits.needs_fixed_quorum(event, wait))
-        return any(outage.owed.since <= event.time for event in stalls)
+    def _is_undecided(self, start: int, end: int) -> bool:
+        """Return whether a period (ns) overlaps a stall for which only a fixed quorum could be blamed."""
+        stalls = ((event, wait) for event, wait in self._recorded if self._waits.needs_fixed_quorum(event, wait))
+        return any(start <= event.time and event.time - wait.ms * 1_000_000 <= end for event, wait in stalls)
+
+    def without_undecided(self, stalls: ClaimResult) -> ClaimResult:
+        """Return the result of `progress`, in which such a stall is a doubt."""
+        findings = []
+        for finding in stalls.findings:
+            calls = cited_calls(finding, self._case.history.operations)
+            is_undecided = calls and self._is_undecided(calls[0].invoke.time, max(call.last_time for call in calls))
+            findings.append(doubted(finding, UNKNOWN_QUORUM) if is_undecided else finding)
+        if tuple(findings) == stalls.findings:
+            return stalls
+        verdict = Verdict.worst(finding.verdict for finding in findings)
+        return replace(stalls, verdict=verdict, findings=tuple(sorted(findings, key=_is_doubt)))
 
     def marked(self, claim: str, findings: list[Finding]) -> list[Finding]:
         """Return the findings, marked as lasting if a wait ran out under load, and again without it."""
