@@ -75,7 +75,8 @@ def _awake_by(call: Operation, faults: Sequence[Impact], exemptions: Exemptions)
     queues = promises.lease in ("session", "renewed") or promises.fair
     was_taken = exemptions.is_held(call.key, call.invoke.time, max(fault.delivered for fault in faults))
     entry_ns = 0 if was_taken and not queues else latest_expiry_ns(promises, call.lease_ns)
-    return min(FOREVER, _reachable_since(call, faults, exemptions) + max(BACKOFF_NS_MAX, entry_ns))
+    reachable, retried = _reachable_since(call, faults, exemptions)
+    return min(FOREVER, max(retried + BACKOFF_NS_MAX, reachable + entry_ns))
 
 
 def _may_go_unnoticed(fault: Impact) -> bool:
@@ -84,12 +85,15 @@ def _may_go_unnoticed(fault: Impact) -> bool:
     return is_silent or fault.kind == "power-cut" or fault.kind in CLOCKS
 
 
-def _reachable_since(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> int:
-    """Return the time (ns) from which the service answered again, and a client that doubles its pauses had retried."""
+def _reachable_since(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> tuple[int, int]:
+    """Return when (ns) the waiter could be served again, and when it had retried even if it doubles its pauses."""
     healed = max(fault.end for fault in faults)
-    of_servers = [fault.end for fault in faults if fault.clients is None]
+    of_servers = [fault.heals for fault in faults if fault.clients is None]
     served = exemptions.tolerated.next_answer(call, max(of_servers)) if of_servers else healed
-    return max(served, healed + (healed - faults[0].start), *(fault.delivered for fault in faults))
+    reachable = max(served, *(fault.delivered for fault in faults))
+    # The other nodes may serve long before a restarted one has booted.
+    silent_until = max([min(served, healed), *(fault.end for fault in faults if fault.clients is not None)])
+    return reachable, max(reachable, silent_until + (silent_until - faults[0].start))
 
 
 def overslept_since(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> int | None:
@@ -100,5 +104,5 @@ def overslept_since(call: Operation, faults: Sequence[Impact], exemptions: Exemp
     if not faults:
         return None
     served = exemptions.tolerated.next_served(call.node, max(fault.end for fault in faults))
-    awake = max(served, _reachable_since(call, faults, exemptions)) + LONG_NS
+    awake = max(served, *_reachable_since(call, faults, exemptions)) + LONG_NS
     return awake if awake < call.last_time else None

@@ -57,6 +57,7 @@ def test_an_exempt_overlap_names_its_rule_and_its_fault(promises, faults, rival_
 
 
 BLIP = fault("client-disconnect", "client-1", 3, 3.5)
+SLOW_BOOT = [*fault("kill", "n2", 3, 3.5), elected(5, "n3"), (11, 'nemesis answers-again {"node": "n2", "ms": 8000}')]
 BRIEF_SESSION = {**SESSION, "session_timeout_s": 10}
 #: A waiter's faults, the promises, and whether it must have woken by 30 s for a release at 7 s.
 WAITERS = {
@@ -64,6 +65,7 @@ WAITERS = {
     "a reset, with a long lease": (BLIP, {"survives": SESSION["survives"]}, True),
     "a lost reply": (fault("drop-reply", "client-1", 3, 3.1), BRIEF_SESSION, True),
     "a killed leader": ([*fault("kill", "n2", 3, 3.5), elected(5, "n3")], BRIEF_SESSION, True),
+    "a leader that boots slowly": (SLOW_BOOT, {**BRIEF_SESSION, "expiry_factor": 1.5}, True),
     "its old session may still queue": (BLIP, {**SESSION, "session_timeout_s": 40}, False),
     "a long disconnection": (fault("client-disconnect", "client-1", 3, 13), BRIEF_SESSION, False),
     "a silent disconnection": (fault("client-disconnect", "client-1", 3, 3.5, mode="silent"), BRIEF_SESSION, False),
