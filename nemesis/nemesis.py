@@ -28,7 +28,7 @@ from functools import partial
 from typing import Any, Literal, Protocol
 
 from checker.history import NEMESIS
-from cluster.errors import PlaceError
+from cluster.errors import HostLostError, PlaceError
 from cluster.places.base import Place
 from nemesis.fault_ledger import Entry, Ledger
 from nemesis.faults.clocks import EXACT, ClockBound
@@ -121,6 +121,7 @@ class Nemesis:
         self._time_limit_ns = time_limit_ns
         self._started_ns = 0
         self._active: dict[str, ActiveFault] = {}
+        self._has_lost_host = False
         self._done: dict[str, _Done] = {}
         self._healed: list[tuple[Fault, int]] = []
         self._step = asyncio.Lock()
@@ -437,7 +438,7 @@ class Nemesis:
             try:
                 await self._heal([active.fault for active in self._active.values() if chosen(active.fault)])
             except PlaceError:
-                if clock() + HEAL_RETRY_S > deadline:
+                if self._has_lost_host or clock() + HEAL_RETRY_S > deadline:
                     raise
                 await asyncio.sleep(HEAL_RETRY_S)
             else:
@@ -460,6 +461,7 @@ class Nemesis:
             async with asyncio.timeout(HEAL_BUDGET_S):
                 await self._injectors[fault.kind].undo(fault)
         except (PlaceError, TimeoutError) as problem:
+            self._has_lost_host |= isinstance(problem, HostLostError)
             return f"{fault.summary} could not be healed: {str(problem) or f'timed out after {HEAL_BUDGET_S:g} s'}"
         self._ledger.write(Entry(fault.id, fault.kind, "healed"))
         self._active.pop(fault.id, None)

@@ -20,7 +20,7 @@ RETRY_INTERVAL_S = 0.1
 class HostAgents(Agents):
     """The client for the agents on SSH hosts. It retries a request if the connection fails; all are safe to repeat.
 
-    An agent that stays silent through all retries is lost. That ends the run, so no later request waits for it.
+    An agent that stays silent through all retries is lost. That ends the run, so only `check` still waits for it.
     """
 
     _answer_max = ENCODED_BYTES_MAX
@@ -29,6 +29,14 @@ class HostAgents(Agents):
         super().__init__()
         #: Why each lost agent cannot be reached, by node.
         self.lost: dict[str, str] = {}
+
+    async def check(self, name: str) -> None:
+        """Raise PlaceError unless the agent responds. A lost one gets one attempt, with which it may return."""
+        if name not in self.lost:
+            await super().check(name)
+            return
+        await super()._ask(name, {"do": "blocked"})
+        self.lost.pop(name, None)
 
     async def unreached(self) -> list[str]:
         """Test the connections between all nodes, and return a message for each node that some peer cannot reach.
