@@ -122,6 +122,11 @@ class BugEntry:
         return line[0] if (line := _LINE.match(first)) else first
 
     @property
+    def wrong_steps(self) -> set[int]:
+        """The numbers of the lines of `Seen` that show what is `wrong`, from 1."""
+        return {number for number, one in enumerate(self.evidence, 1) if not set(one.events).isdisjoint(self.wrong)}
+
+    @property
     def facts(self) -> list[tuple[int, str]]:
         """The lines of `Seen`, each with its time in ns."""
         texts = (step.partition(_AFTER_TIME)[2] for step in self.steps)
@@ -156,8 +161,12 @@ class BugEntry:
         is_explained = self.id and self.where and self.cause
         if is_explained:
             return replace(self, steps=(), logs=()).with_few_callers()
-        gravest = sorted(self.logs, key=lambda line: -log_lines.gravity(line.split("  ", 2)[-1]))[:LOGS_MAX]
-        return replace(self, logs=tuple(line for line in self.logs if line in gravest)).with_few_callers()
+        # Levels differ by service, so the worst line takes one place only, and the latest warnings take the others.
+        parts = {line: line.partition(_AFTER_TIME)[2].partition("  ") for line in self.logs}
+        grave = [line for line, (source, _, text) in parts.items() if log_lines.is_grave(source, text)]
+        worst = sorted(grave or self.logs, key=lambda line: -log_lines.gravity(parts[line][2]))[:1]
+        chosen = list(dict.fromkeys((*worst, *grave, *self.logs)))[:LOGS_MAX]
+        return replace(self, logs=tuple(line for line in self.logs if line in chosen)).with_few_callers()
 
     def shown_with(self, *rows: Row, replay: str = "") -> BugEntry:
         """Return the entry with what only its reader's situation can add."""

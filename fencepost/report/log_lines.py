@@ -8,6 +8,8 @@ from typing import Any
 
 import msgspec
 
+from checker.faults.affected_clients import CLIENT
+
 #: The usual names of the fields of a structured line, in lower case.
 _MESSAGES = ("msg", "message", "@message", "@m")
 _LEVELS = ("level", "severity", "lvl", "s", "@level", "@l", "levelname", "log.level", "error_severity")
@@ -31,6 +33,12 @@ _LEVEL = r"^[{0}](  |\d{{4}} )|\b[{0}] \| |\b({1})\b|(?i:\[({1})]|\blevel=({1})\
 _WARNING = re.compile(_LEVEL.format("W", "WARN|WARNING|WRN") + r"|(^|\.\d{3} )# ")
 _ERROR = re.compile(_LEVEL.format("EFC", "ERROR|ERR|FATAL|FTL|PANIC|CRIT|CRITICAL") + r"|^panic: ")
 _ERROR_FIELD = re.compile(r"\berr(or)?=.*")
+_CONNECTION_ERROR = re.compile(
+    r"connection ?(reset|refused|aborted|timed out)|broken ?pipe|no route to host|(network|host) is unreachable"
+    r"|i/o timeout|\bE(CONNRESET|CONNREFUSED|PIPE|TIMEDOUT|HOSTUNREACH)\b"
+    r"|\b(TimeoutError|socket\.timeout|RemoteDisconnected|IncompleteRead\w*|SocketTimeoutException|EOFException)\b",
+    re.IGNORECASE,
+)
 
 
 def readable(line: str) -> str:
@@ -55,6 +63,12 @@ def kind(text: str) -> str:
 def gravity(text: str) -> int:
     """Return 2 for an error, 1 for a warning, and otherwise 0."""
     return 2 if _ERROR.search(text) else int(bool(_WARNING.search(text)))
+
+
+def is_grave(source: str, text: str, *, has_trace: bool = False) -> bool:
+    """Return whether a line is a warning, a stack trace or a client's, and no connection error, which faults bring."""
+    is_warning = source.startswith(CLIENT) or has_trace or gravity(text) > 0
+    return is_warning and not _CONNECTION_ERROR.search(text)
 
 
 def untimed(text: str) -> str:

@@ -48,12 +48,6 @@ _THREAD, _TRACEBACK = b"Exception in thread ", b"Traceback (most recent call las
 #: The frames of Java, Node.js, .NET and Ruby, which follow their exception, and those of a dump.
 _STACK_FRAME = re.compile(rb'\s+(at |from \S+:\d|\.\.\. \d+ more|File ")|Caused by: ')
 _PYTHON_FRAME = re.compile(r'File "(.+)", line (\d+),? in (.+)')
-_CONNECTION_ERROR = re.compile(
-    r"connection ?(reset|refused|aborted|timed out)|broken ?pipe|no route to host|(network|host) is unreachable"
-    r"|i/o timeout|\bE(CONNRESET|CONNREFUSED|PIPE|TIMEDOUT|HOSTUNREACH)\b"
-    r"|\b(TimeoutError|socket\.timeout|RemoteDisconnected|IncompleteRead\w*|SocketTimeoutException|EOFException)\b",
-    re.IGNORECASE,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -249,8 +243,7 @@ def _folded(kind: _Kind) -> Line:
 
 
 def _is_grave(line: Line) -> bool:
-    is_warning = line.source.startswith(CLIENT) or bool(line.entry.trace) or log_lines.gravity(line.entry.text) > 0
-    return is_warning and not _CONNECTION_ERROR.search(line.entry.text)
+    return log_lines.is_grave(line.source, line.entry.text, has_trace=bool(line.entry.trace))
 
 
 def _frame(line: bytes) -> str:

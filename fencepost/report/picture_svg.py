@@ -52,10 +52,9 @@ class _Label(NamedTuple):
 
 
 class Drawn(NamedTuple):
-    """A picture for a page, with the lines of `Seen` that are red, and the time (ms) that each line selects."""
+    """A picture for a page, with the time (ms) that each line of `Seen` selects."""
 
     svg: Markup
-    wrong_steps: set[int]
     periods: list[tuple[float, float]]
 
 
@@ -67,7 +66,7 @@ def drawn(entry: BugEntry, view: HistoryView, wire: Sequence[Record] = ()) -> Dr
     for mark in shown.marks:
         if mark.step and mark.kind is Kind.CALL:
             periods[mark.step - 1] = mark.start / 1e6, mark.end / 1e6
-    return Drawn(svg(shown), {mark.step for mark in shown.marks if mark.wrong and mark.step}, periods)
+    return Drawn(svg(shown), periods)
 
 
 def svg(picture: Picture) -> Markup:

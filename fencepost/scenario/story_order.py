@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 
+from checker.operations import SHARED
 from cluster.quantities import format_duration
 from fencepost.scenario import story
 from fencepost.scenario.model import Scenario
@@ -124,13 +125,14 @@ def _early_ends(named: dict[str, Step | FaultSpec]) -> dict[str, tuple[str, ...]
     }
 
 
-def action(do: str, client: int | None, key: str, node: str | None) -> str:
+def action(do: str, client: int | None, key: str, node: str | None, *, shared: bool = False) -> str:
     """Return what a step does, as a clause."""
     if do == LEAD:
         return f"{node} is made the leader"
     if do == WAIT:
         return "the wait ends"
-    return f"client {client} {_ACTIONS[do].format(key=key)}" + (f" through {node}" if node else "")
+    what = _ACTIONS[do].format(key=key) + " in shared mode" * (shared and do == "acquire")
+    return f"client {client} {what}" + (f" through {node}" if node else "")
 
 
 def fault_words(spec: FaultSpec) -> str:
@@ -142,7 +144,7 @@ def fault_words(spec: FaultSpec) -> str:
 def _describe(part: Step | FaultSpec) -> str:
     clauses: dict[str, str | int | None] = {"until": " or ".join(part.until)}
     if isinstance(part, Step):
-        what = action(part.do, part.client, part.key, part.node)
+        what = action(part.do, part.client, part.key, part.node, shared=(SHARED, True) in part.value)
         clauses |= {"trying for": part.retry_ns, "needs": " or ".join(part.needs)}
         clauses |= {"expects": " or ".join(part.expect), "within": part.within_ns}
     else:

@@ -195,7 +195,10 @@ def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> It
     yield f"Failed check: {vocabulary.check(entry.claim)} (`{entry.claim}`).\n"
     yield entry.markdown()
     if entry.logs:
-        whole = ", ".join(file.relative_to(folder.path).as_posix() for file in node_logs.files(folder).values())
+        # A run may have hundreds of clients, so only those that are quoted are listed.
+        sources = {*node_logs.files(folder), *(source for line in entry.logs for source in line.split("  ")[1:2])}
+        files = (file for source, file in node_logs.files(folder, clients=True).items() if source in sources)
+        whole = ", ".join(file.relative_to(folder.path).as_posix() for file in files)
         note = "**Logs** has the kinds of line that were new before the violation, the latest first."
         yield note + f" The whole logs: {escaped(whole)}." * bool(whole) + "\n"
     yield from _failed_checks(results)

@@ -8,6 +8,7 @@ from typing import Any
 from checker import Promises, story
 from checker.claims import waits
 from checker.history import Event
+from checker.operations import SHARED
 from fencepost.scenario import story_order
 from workloads.step_results import ERROR, GRANTED
 
@@ -47,10 +48,18 @@ def _rows(round: story.Round, by_index: Mapping[int, Event], *, roams: bool) -> 
             call = by_index.get(value.get("call", -1))
             if roams and call is not None and call.node == value["node"]:
                 node = None  # the client was only given this node, and chose its server itself
-            what = story_order.action(value["do"], value.get("client"), value.get("key", ""), node)
+            shared = call is not None and _is_shared(call, by_index)
+            what = story_order.action(value["do"], value.get("client"), value.get("key", ""), node, shared=shared)
             yield event.time, value["name"], what, _result(value, call)
         elif (name := round.names.get(value.get("fault", ""))) and (what := _fault(event.f, value, labels)):
             yield event.time, name, what, ""
+
+
+def _is_shared(call: Event, by_index: Mapping[int, Event]) -> bool:
+    """Return whether a call asked for a shared lock. Only its invocation records that."""
+    earlier = (by_index[index] for index in range(call.index, -1, -1) if index in by_index)
+    invoke = next((event for event in earlier if event.process == call.process and event.type == "invoke"), call)
+    return (invoke.value or {}).get(SHARED) is True
 
 
 def _fault(kind: str, value: Mapping[str, Any], labels: Mapping[str, str]) -> str:

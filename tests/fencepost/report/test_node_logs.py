@@ -18,7 +18,7 @@ from fencepost.findings import example
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.storage import page
 from fencepost.findings.violations import of_run
-from fencepost.report import node_logs
+from fencepost.report import bug_entry, node_logs
 from fencepost.run_folder import RunFolder
 from fencepost.runs import log_stamps
 from fencepost.runs.results import analysis, bug_report
@@ -155,6 +155,22 @@ def test_a_client_s_lines_and_uncaught_exceptions_are_shown_from_its_start(run):
         ("client-1", 3 * S, "Exception in thread renewer: KeyError: 7"),
         ("client-0", 0, "the heartbeat is off"),
     ]
+
+
+def test_a_summary_has_the_worst_line_and_the_latest_warnings(run):
+    texts = ["E | no peer", "E | no member", "E | no stream", "W | bad token", "W | not revoked", "E | i/o timeout"]
+    logged(run, "a", [(3.1 + place / 10, text) for place, text in enumerate([*texts, "I | compacted"])])
+    bug_report.write(run, *events_and_results(run)[::-1])
+    summary = "\n".join(bug_entry.read(run.path)[0].lines())
+    assert [text for text in texts if text in summary] == texts[2:5]
+
+
+def test_the_issue_names_the_whole_log_of_each_quoted_client(run):
+    run.timed_client_log("client-0").parent.mkdir()
+    run.timed_client_log("client-0").write_text("    3.000 the heartbeat is off\n")
+    run.timed_client_log("client-1").write_text("   99.000 after the violation\n")
+    bug_report.write(run, *events_and_results(run)[::-1])
+    assert [f"clients/client-{number}.timed.log" in run.issue.read_text() for number in (0, 1)] == [True, False]
 
 
 def test_a_long_line_is_whole_in_the_issue(run):

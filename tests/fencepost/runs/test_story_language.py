@@ -14,7 +14,7 @@ from fencepost.runs import workload_phases
 from fencepost.runs.results import step_table
 from fencepost.runs.stories.round_check import RoundCheck
 from fencepost.runs.stories.seats import Seats
-from fencepost.scenario import load
+from fencepost.scenario import load, story_order
 from nemesis import elections
 from nemesis.targets import find_leader
 
@@ -229,6 +229,12 @@ def test_a_leader_that_no_election_has_confirmed_does_not_restart_the_story(perf
     steps = f"{FIRST}, node: old", "id: second, after: first, client: 1, node: new, do: acquire"
     run = perform(steps, ["fault: kill, target: old, after: first, at: 3500ms, for: 3s"], ROLES)
     assert (run.results.exit_code, len(story.rounds(run.events))) == (0, 1)
+
+
+def test_a_reader_is_told_apart_from_a_writer(perform, tmp_path):
+    run = perform(["id: first, client: 0, do: acquire_shared", RIVAL])
+    for lines in (step_table.lines(run.events), story_order.lines(load(tmp_path / "s.yaml"))):
+        assert ["shared" in line for line in lines] == [True, False]
 
 
 def test_an_intended_death_is_not_shown_as_an_error(perform):
