@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from checker.bounds import FAILURES_MIN
-from checker.columns.table import ACQUIRE, HELD, NOT_HELD, OK, RELEASE, RENEW, Columns, Ints
+from checker.columns.table import ACQUIRE, HELD, INSPECT, NOT_HELD, OK, RELEASE, RENEW, Columns, Ints
 from checker.options import Options
 from checker.timeline import NANOSECONDS
 
@@ -15,7 +15,7 @@ def may_have_outage(columns: Columns, clients: int | None, options: Options) -> 
     bound_s = options.recovery_s_max
     if options.fails_over is False:
         bound_s = min(bound_s, options.progress_s_max)
-    for function in (ACQUIRE, RELEASE, RENEW):
+    for function in (ACQUIRE, RELEASE, RENEW, INSPECT):
         rows = np.flatnonzero(columns.f == function)
         if np.count_nonzero(columns.outcome[rows] != OK) < FAILURES_MIN:
             continue

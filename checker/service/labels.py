@@ -34,7 +34,12 @@ from checker.service.outages import KEEPS_FAILING, MINORITY_OUTAGE, OUTAGE, UNRE
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding, Verdict
 
-_TASKS = {"renew": "renew a lock", "release": "release a lock", LOST: "check whether a lock is held"}
+_TASKS = {
+    "renew": "renew a lock",
+    "release": "release a lock",
+    "inspect": "read who holds a lock",
+    LOST: "check whether a lock is held",
+}
 #: A node, and from when until when (ns) it served no call.
 Silence = tuple[str | None, int, int]
 

@@ -18,7 +18,7 @@ from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import LOST, refused, wait_end
 
 #: The calls that a lock must serve.
-CALLS = ("acquire", "release", "renew", LOST)
+CALLS = ("acquire", "release", "renew", "inspect", LOST)
 #: The workload or the testbed caused these outcomes.
 _STAGED = (Reason.STAGED, Reason.CANCELLED, Reason.STEPPED_DOWN, Reason.ABANDONED)
 _SILENCES = (Reason.TIMEOUT, Reason.NO_ANSWER, Reason.UNENDING)
@@ -55,6 +55,8 @@ class Replies:
             return Reply.NO_EVIDENCE
         if call.reason is Reason.NOT_CONNECTED and call.index in self._during_replacements:
             return Reply.NO_EVIDENCE
+        if call.f == "inspect":  # it needs no grant, so no lease explains its error
+            return Reply.FAILED
         return self._of_acquire(call) if call.f == "acquire" else self._of_holder(call)
 
     def _of_acquire(self, call: Operation) -> Reply:

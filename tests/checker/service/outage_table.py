@@ -12,7 +12,7 @@ CLIENTS = 4
 START_S, TURN_S, BOUND_S = 4, 2, 12
 BEYOND_S, WITHIN_S = 20, 8
 
-CALLS = ("acquire", "release", "renew", "lost")
+CALLS = ("acquire", "release", "renew", "lost", "inspect")
 ERRORS = ("info timeout", "info raised OSError", "fail unavailable", "fail not-connected")
 VICTIMS = {"all": range(CLIENTS), "node": (1, 3), "client": (3,)}
 KEYS = {"own": lambda client, _: client, "pool": lambda client, turn: (client, turn % 3), "fresh": lambda *own: own}
@@ -97,6 +97,8 @@ def recorded(cell, lasts_s, more_faults=()):
             fails = client in VICTIMS[cell.victims] and START_S <= at_s <= START_S + lasts_s
             key = f"k{KEYS[cell.keys](client, turn)}"
             recorder.turn(at_s + 0.2 + client / 100, client, key, {cell.call: cell.error} if fails else {})
+            if cell.call == "inspect":
+                recorder.call(at_s + 1, client, "inspect", key, None, cell.error if fails else "ok", {"token": None})
     recorder.nemesis(31, "phase", name="recovery")
     recorder.nemesis(31, "ready", seconds=0.1)
     recorder.nemesis(35, "phase", name="final")
