@@ -58,6 +58,7 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
         yield row("matched", indented(f"{count:,} line{'s' * (count != 1)}: {rule}"))
     others = [name for name, found in results.coverage.items() if found and name not in minimums]
     yield from _coverage(results, [*minimums, *others], minimums)
+    yield from _exempt_outages(results)
     yield from warning_lines(results.warnings)
     yield from chance_lines(results)
 
@@ -86,6 +87,18 @@ def scope_lines(results: Results) -> Iterator[str]:
     for label, names in rows.items():
         for number, line in enumerate(_wrapped(escape_controls(", ".join(names)), SUMMARY_WIDTH - LABEL_WIDTH)):
             yield row("" if number else label, line)
+    yield from _exempt_outages(results)
+
+
+def _exempt_outages(results: Results) -> Iterator[str]:
+    """Yield the longest outage that a fault exempts, since the pass of its check reads as if there was none."""
+    if not (outages := [one for result in results.claims.values() for one in result.exempt_outages]):
+        return
+    longest = max(outages, key=lambda one: one.last_s - one.first_s)
+    more = f"; the longest of {len(outages):,} exempt outages" if len(outages) > 1 else ""
+    text = escape_controls(f"{longest.message}, which a fault may explain: {longest.fault}{more}")
+    for number, line in enumerate(textwrap.wrap(text, SUMMARY_WIDTH - LABEL_WIDTH)):
+        yield row("" if number else "exempt", line)
 
 
 def chance_lines(results: Results) -> Iterator[str]:
