@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Iterator
 
 from checker.chance_counts import GUARANTEES, LOST_LOCK, ONE_HOLDER, Chances, Count, FaultCounts
-from fencepost.fault_rows import NO_FAULT, PARTITIONS, by_row
+from fencepost.fault_rows import CLIENT_KILLS, NO_FAULT, PARTITIONS, by_row
 
 NONE = "none"
 WIDTH = 100
@@ -54,8 +54,11 @@ class ChanceTable:
     def _gaps(self) -> Iterator[str]:
         """Yield what the table's most telling empty cells mean."""
         holders = {name: fault[ONE_HOLDER] for name, fault in self._faults.items() if ONE_HOLDER in fault.guarantees}
-        if idle := [name for name, count in holders.items() if not count.calls and name != NO_FAULT]:
-            yield f"No rival asked for a lock that was held across {', '.join(idle)}."
+        idle = [name for name, count in holders.items() if not count.calls and name != NO_FAULT]
+        if unchallenged := [name for name in idle if name != CLIENT_KILLS]:
+            yield f"No rival asked for a lock that was held across {', '.join(unchallenged)}."
+        if CLIENT_KILLS in idle:
+            yield "A lock may end with its killed client, and no rival asked for it while its next holder had it."
         if mostly_blind := {name: count for name, count in holders.items() if _is_mostly_blind(count)}:
             timeout_s = max(count.timeout_s for count in mostly_blind.values())
             yield f"A session timeout or lease of {timeout_s} s would outlast the {', '.join(mostly_blind)}."

@@ -54,6 +54,13 @@ def test_a_clients_fault_counts_for_the_next_holder_of_its_key(victim, chances):
     assert of_exclusion(check("mutual-exclusion", lines).chances, "client-kill") == Count(chances)
 
 
+def test_the_table_asks_for_a_next_holder_if_a_rival_met_only_the_killed_one():
+    lines = acquire(1, 1) + release(2, 1, "info killed") + fault("client-kill", "client-1", 2, 3) + refusal(2.5)
+    table = ChanceTable(check("mutual-exclusion", lines).chances)
+    assert table.rows == [["client kills", "none"]]
+    assert ["next holder" in note for note in table.notes[1:]] == [True]
+
+
 def test_a_failover_and_a_full_crash_need_a_challenge_of_their_own():
     lines = [LEADER, *acquire(1, 1), *fault("pause", "n2", 2, 4), *refusal(2.5), elected(3, "n3"), *release(3.5, 1)]
     chances = check("mutual-exclusion", lines + fault("kill", "n1 n2 n3", 5, 6), 3, **FIXED).chances
