@@ -229,7 +229,8 @@ def check(
         outcome = Outcome.of(history, results, request.cut_short)
         document, code = outcome.document, outcome.code
         lines = [] if quiet else [*verdicts.results_lines(results, request.options.coverage)]
-        if not quiet and names is None and model is None and not recorded and not request.path.is_dir():
+        is_default = names is None and model is None and not recorded
+        if not quiet and is_default and results.claims.keys().isdisjoint(("available", "recovery")):
             lines.append("not checked availability; select it with --claims available,errors,timely")
         if request.cut_short is not None and code is not Exit.VIOLATED:
             lines.append(verdicts.no_verdict_line(results, "UNKNOWN: the run did not finish"))

@@ -43,6 +43,8 @@ def test_a_run_that_was_killed_while_it_was_checked_is_judged(run, tmp_path):
     forget_the_harness(run)
     checked = fencepost("check", run)
     assert (checked.returncode, "killed" in checked.stdout) == (0, False), checked.stdout
+    assert "recovery" in checked.stdout
+    assert "not checked availability" not in checked.stdout
     listed = json.loads(fencepost("runs", "--store", tmp_path / "store", "--json").stdout)["runs"]
     assert [one["state"] for one in listed] == ["killed"]
 
