@@ -121,6 +121,8 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
     entry = entry.shown_with(*bug_entry.labelled("Stack", _hung_stack(run)))
     if drawn:
         request = None if found.blame is None else found.blame.request
+        if found.blame is not None and blamed is not None and blamed.call != found.blame.call:
+            request = blamed.request  # `Where` names another call, so the fault's request only exposed the bug
         entry = replace(entry, diagram=request_diagram.diagram(finding, run.view, run.wire, request))
     suspect = found.diagnosis and found.diagnosis.node
     return replace(entry, logs=tuple(line.quoted for line in logged(entry, run, suspect or None)))

@@ -211,7 +211,7 @@ def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> It
         "Server": folder.section("system").get("version"),
         "Client": _client_version(folder),
         "Clients' Python": folder.section("library").get("python"),
-        "Fencepost": f"{versions.get('fencepost')} on {versions.get('platform')}",
+        "Fencepost": " on ".join(str(versions[name]) for name in ("fencepost", "platform") if versions.get(name)),
     }
     yield from (f"- {name}: {escaped(str(value))}" for name, value in facts.items() if value)
     yield from _promises(folder)

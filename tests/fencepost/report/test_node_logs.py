@@ -173,6 +173,11 @@ def test_the_issue_names_the_whole_log_of_each_quoted_client(run):
     assert [f"clients/client-{number}.timed.log" in run.issue.read_text() for number in (0, 1)] == [True, False]
 
 
+def test_the_issue_omits_versions_that_were_not_recorded(run):
+    bug_report.write(run, *events_and_results(run)[::-1])
+    assert "None" not in run.issue.read_text()
+
+
 def test_a_long_line_is_whole_in_the_issue(run):
     logged(run, "a", [(4, "ERROR " + "because " * 100 + "of the end")])
     bug_report.write(run, *events_and_results(run)[::-1])
