@@ -23,7 +23,16 @@ from fencepost import command_hints, option_defaults
 from fencepost.ci import gitlab_pipeline, install_source, own_adapters
 from fencepost.exits import UserError
 from fencepost.locktest import seeded_runs
-from fencepost.scenario import Scenario, ScenarioError, adapters, fault_plan, load, prebuilt_images, suite_file
+from fencepost.scenario import (
+    Scenario,
+    ScenarioError,
+    adapters,
+    container_fields,
+    fault_plan,
+    load,
+    prebuilt_images,
+    suite_file,
+)
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.syntax.yaml_document import Item, open_yaml
@@ -119,7 +128,9 @@ def _builds(scenarios: Sequence[Scenario]) -> tuple[list[str], list[str]]:
     if declared := option_defaults.of("repro", "build"):
         return [str(declared)], []
     root = Path.cwd()
-    images = (image for scenario in scenarios for image in prebuilt_images.of(scenario, root))
+    # Each look at a project runs Compose, and most scenarios share one.
+    projects = {(container_fields.for_scenario(one), one.system): one for one in scenarios}
+    images = (image for scenario in projects.values() for image in prebuilt_images.of(scenario, root))
     commands = {image.name: image.build_command(root) for image in images if image.own or image.is_local}
     return [f"{command} {_LABEL}" for command in commands.values() if command], [
         name for name, command in commands.items() if command is None

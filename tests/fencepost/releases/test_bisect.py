@@ -264,6 +264,15 @@ def test_an_image_that_no_registry_has_is_named_although_a_file_is_mounted(world
     assert any("tinylock:dev" in note for note in workflow.write("github", world.root)) is is_named
 
 
+def test_the_images_of_a_project_are_inspected_once_for_all_its_scenarios(world, monkeypatch):
+    inspected = []
+    monkeypatch.setattr(workflow.install_source, "url", lambda: "https://example.org/fencepost.whl")
+    monkeypatch.setattr(prebuilt_images, "inspect", lambda image: inspected.append(image) or world.image)
+    Path("tests/other.yaml").write_text(CALM)
+    workflow.write("github", world.root)
+    assert inspected == ["tinylock:dev"]
+
+
 MERGE_REQUEST, SCHEDULE = ({"if": f'$CI_PIPELINE_SOURCE == "{one}"'} for one in ("merge_request_event", "schedule"))
 MAIN = {"if": "$CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH"}
 
