@@ -15,7 +15,6 @@ from collections.abc import Sequence
 from checker.bounds import BACKOFF_NS_MAX, LONG_NS, RECOVERY_NS, SETTLE_NS, SHORT_PAUSE_NS
 from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS, FOREVER, Impact
-from checker.faults.traits import traits
 from checker.intervals import Interval
 from checker.operations import Operation
 
@@ -81,8 +80,7 @@ def _awake_by(call: Operation, faults: Sequence[Impact], exemptions: Exemptions)
 
 def _may_go_unnoticed(fault: Impact) -> bool:
     """Return whether only a timeout tells a client of the fault, or the fault has moved its timers."""
-    is_silent = traits(fault.kind).closes and not fault.closes
-    return is_silent or fault.kind == "power-cut" or fault.kind in CLOCKS
+    return fault.kind == "power-cut" or fault.kind in CLOCKS
 
 
 def _reachable_since(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> tuple[int, int]:

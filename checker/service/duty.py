@@ -7,14 +7,14 @@ a further fault can only make a call less owed. The recovery bound starts at tha
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from itertools import islice
 from typing import NamedTuple
 
 from checker.bounds import CALL_S
 from checker.claims import node_exits
 from checker.faults.exemptions import Exemptions, latest_expiry_ns
-from checker.faults.fault_scope import FOREVER, Impact, nanoseconds
+from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, nanoseconds
 from checker.faults.known_limits import LIMITS, Symptom
 from checker.faults.rules import Rule
 from checker.faults.threats import Threat
@@ -58,6 +58,7 @@ class Duty:
         self._impacts = exemptions.impacts
         self._tolerated = exemptions.tolerated
         self._promises = exemptions.promises
+        self._users = cache(self._users_of)
         self.quorums = Quorums(history, exemptions)
         self.recovery_ns = nanoseconds(options.recovery_s_max)
         self.failover_ns = nanoseconds(options.progress_s_max)
@@ -170,14 +171,21 @@ class Duty:
             yield from (Exempt(fault.delivered, Rule.OWN_CHOICE, fault.name, fault.start) for fault in felt)
 
     def _blocked_by_client(self, call: Operation, start: int) -> Iterator[Exempt]:
-        """The server is not blocked any more once it has granted the caller a lock."""
+        """Any grant shows that the server is not blocked, but on the faulty client's key only the caller's does."""
         client = self._impacts.client(call)
-        for fault in self._of_clients.overlapping(start, call.last_time):
-            if client not in (fault.clients or ()):
-                grants = between(self.grants, fault.start, fault.heals, lambda grant: grant.invoke.time)
-                later = (grant for grant in grants if grant.index > fault.injected_at)
-                served = next((grant.last_time for grant in later if self._impacts.client(grant) == client), FOREVER)
-                yield Exempt(min(served, fault.delivered), Rule.BLOCKED, fault.name, fault.start)
+        for fault in self._blocking.overlapping(start, call.last_time):
+            faulty = fault.clients or frozenset()
+            if client in faulty:
+                continue
+            grants = between(self.grants, fault.start, fault.heals, lambda grant: grant.invoke.time)
+            later = (grant for grant in grants if grant.index > fault.injected_at)
+            if not faulty.isdisjoint(self._users(call.key)):
+                later = (grant for grant in later if self._impacts.client(grant) == client)
+            served = next((grant.last_time for grant in later), FOREVER)
+            yield Exempt(min(served, fault.delivered), Rule.BLOCKED, fault.name, fault.start)
+
+    def _users_of(self, key: str) -> set[int]:
+        return set(map(self._impacts.client, self._history.by_key[key]))
 
     def _leftover_grant(self, call: Operation, start: int, tolerated: Sequence[Impact]) -> Iterator[Exempt]:
         """A server that missed a release refuses the key for one more lease, and for as long as its clock is behind."""
@@ -201,8 +209,9 @@ class Duty:
             yield Exempt(swap.delivered, Rule.SHRUNK_QUORUM, swap.name, swap.start)
 
     @cached_property
-    def _of_clients(self) -> IntervalIndex[Impact]:
-        faults = (fault for fault in self._impacts.all if fault.clients)
+    def _blocking(self) -> IntervalIndex[Impact]:
+        """The faults that can leave a client's request or transaction open at the server."""
+        faults = (one for one in self._impacts.all if one.clients and not one.closes and one.kind not in CLOCKS)
         return IntervalIndex(faults, lambda fault: (fault.start, fault.delivered))
 
     @cached_property

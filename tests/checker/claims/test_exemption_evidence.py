@@ -68,7 +68,7 @@ WAITERS = {
     "a leader that boots slowly": (SLOW_BOOT, {**BRIEF_SESSION, "expiry_factor": 1.5}, True),
     "its old session may still queue": (BLIP, {**SESSION, "session_timeout_s": 40}, False),
     "a long disconnection": (fault("client-disconnect", "client-1", 3, 13), BRIEF_SESSION, False),
-    "a silent disconnection": (fault("client-disconnect", "client-1", 3, 3.5, mode="silent"), BRIEF_SESSION, False),
+    "a silent disconnection": (fault("client-disconnect", "client-1", 3, 3.5, mode="silent"), BRIEF_SESSION, True),
     "a power cut": (fault("power-cut", "n1", 3, 3.5), BRIEF_SESSION, False),
     "nothing shows that a node served": (fault("kill", "n1 n2 n3", 8, 8.5), BRIEF_SESSION, False),
 }

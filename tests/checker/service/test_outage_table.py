@@ -89,7 +89,6 @@ def test_an_exempted_finding_hides_no_other(size):
         ("leader", "node", Rule.FAILOVER),
         ("all", "all", Rule.RECOVERY),
         ("client", "client", Rule.RECOVERY),
-        ("client", "node", Rule.BLOCKED),
     ],
 )
 def test_an_exempt_outage_is_stored_with_its_rule_and_its_fault(faults, victims, rule):

@@ -202,7 +202,13 @@ def test_a_paused_client_may_block_the_renewals_of_an_earlier_grant():
     lines = [(0.5, "0 acquire a lease_ms=99000\n0 ok")]
     lines += [(2 + turn, f"{turn * CLIENTS} renew a\n{turn * CLIENTS} info timeout") for turn in range(60)]
     assert recovery(lines).verdict is Verdict.INVALID
-    assert recovery(fault(1, 70, "client-pause", "client-2"), lines).verdict is Verdict.VALID
+    blocked = recovery(fault(1, 70, "client-pause", "client-2"), lines)
+    assert (blocked.verdict, [one.rule for one in blocked.exempt_outages]) == (Verdict.VALID, ["blocked-by-client"])
+    assert recovery(fault(1, 70, "client-kill", "client-2"), lines).verdict is Verdict.INVALID
+    served = [(5, "1 acquire b\n1 ok")]
+    assert recovery(fault(1, 70, "client-pause", "client-2"), lines, served).verdict is Verdict.INVALID
+    used = [(0.7, "2 acquire a\n2 fail held")]
+    assert recovery(fault(1, 70, "client-pause", "client-2"), lines, served, used).verdict is Verdict.VALID
 
 
 def test_a_failed_probe_names_its_node_in_the_first_line():
