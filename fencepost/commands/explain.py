@@ -52,8 +52,8 @@ def explain(
     """Show a failure step by step.
 
     Prints the bug's entry, with its events and log lines. After a test or a suite, the default is its worst
-    bug. RUN may also be a history file. It also lists what faults have exempted. Exits with 1 if there is a
-    violation, otherwise with 0.
+    bug. RUN may also be a history file. It also lists what faults have exempted.
+    Exits with 1 if there is a violation, otherwise with 0.
     """
     bug = None
     suite = last_suite.read(store) if run is None else None

@@ -8,7 +8,7 @@ import pytest
 from checker.operations import STACK
 from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
-from tests.cluster.libraries.test_clients import SERVERS, connect
+from tests.cluster.libraries.connected import SERVERS, connect
 from tests.sampling import first_quick
 
 ADAPTER = """

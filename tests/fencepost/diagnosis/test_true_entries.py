@@ -15,16 +15,10 @@ from fencepost.report import request_diagram
 from fencepost.report.history_view import HistoryView
 from fencepost.runs import runner
 from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
+from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run
 from tests.sampling import first_quick
 
-NAMES = sorted(path.name.removesuffix(".json.xz") for path in recorded_clusters.RECORDED.iterdir())
 SEEDS = range(40)
-
-
-def raw_run(name):
-    recording = recorded_clusters.load(name)
-    cited = [call.index for call in recording.violation()[0].operations]
-    return fact_check.Run(msgspec.to_builtins(recording.events), (), cited, promises=recording.promises.to_dict())
 
 
 @pytest.mark.parametrize("name", NAMES)

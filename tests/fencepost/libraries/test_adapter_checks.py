@@ -82,7 +82,7 @@ def checked(monkeypatch):
     def check(promised, lasts_s, outlives_s, unpromised=(), **attributes):
         clients = Clients(loop.time, lasts_s, outlives_s)
         vars(clients).update(
-            attributes, adapter=SimpleNamespace(unpromised=unpromised, makes_locks=False, form="calls")
+            attributes, adapter=SimpleNamespace(unpromised=unpromised, makes_locks=False, form="calls", promises={})
         )
         tried = adapter_checks.AdapterChecks(clients, Promises.of({"lease": promised}))
 

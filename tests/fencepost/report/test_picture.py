@@ -18,7 +18,7 @@ from fencepost.report.picture import Kind
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
-from tests.fencepost.diagnosis.test_true_entries import NAMES, raw_run
+from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run
 from tests.fencepost.locktest.replay import replayed
 from tests.fencepost.pages import HOSTILE
 from tests.fencepost.synthetic import MS, Script

@@ -6,8 +6,8 @@ import pytest
 
 from fencepost.console.verdicts import summary_line
 from fencepost.runs.stories.seats import Seats
-from tests.fencepost.runs.test_story_language import FIRST
-from tests.fencepost.runs.test_story_language import perform as perform
+from tests.fencepost.runs.simulated_stories import FIRST
+from tests.fencepost.runs.simulated_stories import perform as perform
 
 
 @pytest.mark.parametrize(("silent_s", "code"), [(7, 3), (10_000, 1)])

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from checker import story
-from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs import workload_phases
 from fencepost.runs.results import step_table
 from fencepost.runs.stories.round_check import RoundCheck
@@ -17,6 +15,8 @@ from fencepost.runs.stories.seats import Seats
 from fencepost.scenario import load, story_order
 from nemesis import elections
 from nemesis.targets import find_leader
+from tests.fencepost.runs.simulated_stories import FIRST
+from tests.fencepost.runs.simulated_stories import perform as perform
 
 ROLES = "roles: {old: leader, new: leader}"
 SPLIT = (
@@ -24,21 +24,7 @@ SPLIT = (
     "id: second, after: first, client: 1, node: new, do: acquire, retry: 5s, needs: answered",
 )
 CUT = "id: cut, fault: partition, target: old, until: second"
-FIRST = "id: first, client: 0, do: acquire, lease: 2s"
 RIVAL = "id: rival, after: first, client: 1, do: acquire"
-
-
-@pytest.fixture
-def perform(tmp_path):
-    def run(steps, faults=(), *top, nodes=3, seed=0, workload=""):
-        listed = ["[" + ", ".join(f"{{{part}}}" for part in parts) + "]" for parts in (steps, faults)]
-        lines = f"nodes: {nodes}", f"workload: {{{workload} steps: {listed[0]}}}", f"nemesis: {listed[1]}"
-        (tmp_path / "s.yaml").write_text("\n".join(["place: sim", "assumptions: {recovery: 5s}", *lines, *top]))
-        done = simulate(replace(load(tmp_path / "s.yaml"), seed=seed))
-        assert done.failure is None
-        return done
-
-    return run
 
 
 def values(run, f):

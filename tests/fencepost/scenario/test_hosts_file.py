@@ -134,7 +134,7 @@ def test_the_page_names_every_field_and_shows_a_file_that_is_one(
     page = DOCS / "guides/ssh.md"
     assert sorted(first_column(page, "The hosts file")) == sorted({*hosts_file.FIELDS, *hosts_file.HOST_FIELDS})
     least, more = blocks(page, "yaml hosts")
-    assert [str(host) for host in load(tmp_path, least.text)] == [f"admin@10.0.0.{number}" for number in range(11, 16)]
+    assert [str(host) for host in load(tmp_path, least.text)] == [f"admin@10.0.0.{number}" for number in range(11, 14)]
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / ".ssh").mkdir()
     (tmp_path / ".ssh" / "lab").write_text("")

@@ -103,7 +103,7 @@ def test_what_a_suite_changes_is_validated_with_its_scenario(folder: Path) -> No
                 "shipped name",
                 "4: scenarios[2].seed: found '-1'; expected a whole number from 0 to 9223372036854775807",
                 "5: scenarios[3].sed: found an unknown field; expected one of scenario, place, network, seed, nodes, "
-                "time_limit, server_version, seeds, matrix, weight, library, compose (did you mean seed?)",
+                "time_limit, server_version, seeds, matrix, weight, library, compose, hosts (did you mean seed?)",
             ],
         ),
         (

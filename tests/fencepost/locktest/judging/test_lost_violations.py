@@ -54,7 +54,7 @@ WRONG_ANSWER = "0 acquire k1 lease_ms=3000 wait_ms=0\n0 ok\n0 release k1\n0 fail
 DOUBTED = """
 5 acquire k7 lease_ms=3000 wait_ms=0
 5 ok
-@ 1.5
+@ 3.2
 nemesis busy {"ms": 1200}
 6 acquire k7 lease_ms=3000 wait_ms=0
 6 ok

@@ -142,5 +142,7 @@ def test_an_audit_checks_the_reruns_of_a_test_too(tmp_path):
     forged = replace(result, cases=passed, failures=[], reruns=[hidden])
     for stated, status, problems in ((result, Status.VIOLATION, False), (forged, Status.PASSED, True)):
         found = SimpleNamespace(problems=[], facts=[])
-        assert verification._recheck_test(RunFolder(tmp_path), stated, "test", found) is status
+        assert (
+            verification._recheck_test(RunFolder(tmp_path), stated, "test", lambda run, _: run.judge(), found) is status
+        )
         assert bool(found.problems) is problems
