@@ -41,7 +41,7 @@ def fine(key):
 
 TWO_HOLDERS = f"0 acquire k1 {TERMS}\n0 ok\n{turn(2, 'k1')}0 release k1\n0 ok\n"
 #: Two holders of a renewed lock after a stall of 1.2 s. The checker's verdict on mutual exclusion is `unknown`.
-DOUBTED = f'0 acquire k1 {TERMS}\n0 ok\n@ {{t+3.2}}\nnemesis busy {{"ms": 1200}}\n{turn(2, "k1")}'
+DOUBTED = f'0 acquire k1 lease_ms=1400 wait_ms=0\n0 ok\n@ {{t+1.5}}\nnemesis busy {{"ms": 1200}}\n{turn(2, "k1")}'
 #: An acquire overruns its wait by 19 s. That violates only `timely`.
 LATE = (
     "1 acquire k2 lease_ms=30000 wait_ms=0\n1 ok\n0 acquire k2 lease_ms=3000 wait_ms=1000\n@ {t+20}\n0 fail held\n"
