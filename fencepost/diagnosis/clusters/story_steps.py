@@ -31,5 +31,14 @@ def elections(cluster: Cluster, start: int, end: int, calls: Sequence[Operation]
     for leader in cluster.elections(start, end):
         own = (call for call in answered if cluster.server(call) == leader.node != cluster.leader_at(call.end))
         unseen_ns = [call.last_time for call in own if leader in cluster.elections(call.end, call.end)]
-        if unseen_ns or leader.index <= end:
+        if unseen_ns or leader.index <= end or _has_no_known_start(leader, cluster):
             yield min(unseen_ns, default=round(leader.time_s * NANOSECONDS)), leader
+
+
+def _has_no_known_start(leader: Leader, cluster: Cluster) -> bool:
+    """Return whether no fault began since the previous leader was seen, so that the election may be long past.
+
+    A node that returns with a higher term causes such an election.
+    """
+    previous = max(one.index for one in cluster.timeline.leaders if one.index < leader.index)
+    return not any(previous < fault.start < leader.index for fault in cluster.faults)

@@ -4,6 +4,8 @@ import re
 
 import pytest
 
+from fencepost.diagnosis import facts
+from fencepost.diagnosis.clusters.cluster import Cluster
 from tests.fencepost.diagnosis.cluster_histories import fault, grant, history, leader
 from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, diagnosis_of, finding_of
 
@@ -43,6 +45,15 @@ def test_a_long_story_keeps_the_restart_of_each_kill_that_it_shows():
 def test_a_leader_is_elected_before_it_grants():
     steps = in_entry(*FAILOVER[:3], grant(9, 3), leader(9.05, "n3"))
     assert verbs(steps) == ["grants", "killed", "elected", "grants"]
+
+
+@pytest.mark.parametrize(("later", "elections"), [((), 2), ((fault("kill", "n2", 9.01),), 1)])
+def test_an_election_that_is_seen_just_too_late_is_shown_unless_a_later_fault_explains_it(later, elections):
+    rejoin = leader(0, "n1"), fault("partition", "n1", 1, 5), leader(2, "n2")
+    run = history(*rejoin, grant(6, 1), grant(9, 2), *later, leader(9.5, "n3"))
+    finding = finding_of(run, "mutual-exclusion", PINNED)
+    found = facts.of_violation(finding, Cluster.at(finding, run, PINNED))
+    assert sum("leads by now" in fact.text for fact in found) == elections
 
 
 def role(at_s, name, node):
