@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from checker import panics
 from checker.claims import availability, node_exits, progress, recovery
 from checker.history import OPEN, Operation
@@ -14,6 +16,7 @@ from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_failure, is_grant
 
 _CLAIMS = (availability.CLAIM, progress.CLAIM, recovery.CLAIM)
+_DEAD = re.compile(r"^(\S+) is dead\b", re.MULTILINE)
 
 
 def late(incident: Incident) -> Diagnosis | None:
@@ -45,13 +48,16 @@ def _death(incident: Incident) -> tuple[str, float] | None:
         return str(details.node), details.exited_s or 0
     if incident.finding.claim != recovery.CLAIM or details.index is None:
         return None
-    missing = {node for probe in cluster.timeline.ready if probe.index == details.index for node in probe.missing}
+    probes = [probe for probe in cluster.timeline.ready if probe.index == details.index]
+    missing = {node for probe in probes for node in probe.missing}
     for event in reversed(cluster.exits(details.index)):
         node = str((event.value or {}).get("node"))
         restarts_since = [one for one in cluster.between(event.index, details.index) if event.index < one.start]
         if node in missing and node not in cluster.restarted(restarts_since, details.index):
             return node, cluster.seconds(details.index)
-    return None
+    # A node that dies during its own fault gets no exit event, so only the probe has recorded that it is dead.
+    dead = (match[1] for probe in probes if (match := _DEAD.search(probe.error or "")))
+    return next(((node, cluster.seconds(details.index)) for node in dead), None)
 
 
 def _last_words(node: str, dead_s: float, cluster: Cluster) -> str:
