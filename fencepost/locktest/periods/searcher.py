@@ -242,9 +242,14 @@ class Searcher:
             del self._unfinished[case.name]
             self._count(attempt)
             self._chooser.learn(cluster, period, attempt)
-            if await self._is_by_design(attempt, process):
+            is_by_design = False
+            try:
+                is_by_design = await self._is_by_design(attempt, process)
+            finally:  # if the search ends while it measures the quorum, the stall stays undecided
+                if not is_by_design:
+                    self.log.add(attempt, cluster.had)
+            if is_by_design:
                 return
-            self.log.add(attempt, cluster.had)
             self._errors = self._errors + 1 if attempt.error else 0
             if not (attempt.violations or is_repeat):
                 self._follow_up(period, attempt)
@@ -331,6 +336,8 @@ class Searcher:
 
     def _add_cut_off(self, attempt: Attempt) -> None:
         """Take a period that the end of the search has cancelled. A wait that was within its bound shows nothing."""
+        if attempt.case.name not in self._unfinished:  # it was measuring the quorum
+            return
         self._count(attempt)
         if attempt.violations:
             self.log.add(attempt, self._unfinished[attempt.case.name].had)
