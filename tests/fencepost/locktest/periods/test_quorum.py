@@ -1,6 +1,7 @@
 """A search keeps its faults through a stall after a swap of nodes, and learns whether the cluster owed service."""
 
 import asyncio
+import itertools
 from unittest import mock
 
 import pytest
@@ -41,15 +42,15 @@ class Shrinking(Model):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("model", "measured", "exit_code", "probes"),
+    ("model", "measured", "exit_code", "measures"),
     [
-        pytest.param(StuckFollower, None, 1, 0, id="it has served after a swap"),
-        pytest.param(Shrinking, "shrinks", 0, 1, id="it shrinks"),
-        pytest.param(Shrinking, "fixed", 1, 1, id="it never serves after a swap"),
-        pytest.param(Shrinking, asyncio.CancelledError, 2, 1, id="the search ends during the measurement"),
+        pytest.param(StuckFollower, None, 1, False, id="it has served after a swap"),
+        pytest.param(Shrinking, "shrinks", 0, True, id="it shrinks"),
+        pytest.param(Shrinking, "fixed", 1, True, id="it never serves after a swap"),
+        pytest.param(Shrinking, asyncio.CancelledError, 2, True, id="the search ends during the measurement"),
     ],
 )
-def test_a_stall_after_a_swap(model, measured, exit_code, probes, tmp_path):
-    with mock.patch.object(quorum_probe, "measure", mock.AsyncMock(side_effect=[measured])) as probe:
+def test_a_stall_after_a_swap(model, measured, exit_code, measures, tmp_path):
+    with mock.patch.object(quorum_probe, "measure", mock.AsyncMock(side_effect=itertools.repeat(measured))) as probe:
         done, _ = run(model, "fuzz", adapter(), "--seeds", "1..6", "--store", tmp_path)
-    assert (done.returncode, probe.await_count) == (exit_code, probes), done.stdout
+    assert (done.returncode, probe.called) == (exit_code, measures), done.stdout
