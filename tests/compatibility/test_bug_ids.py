@@ -23,6 +23,9 @@ from tests.fencepost.locktest.replay import RECORDINGS, replayed
 IDS = {path.parent.name: json.loads(path.read_text()) for path in sorted(STORED.glob("*/ids.json"))}
 #: Larger recordings are replayed in the slow group.
 QUICK_BYTES_MAX = 5400
+#: The cases whose violations the releases before 0.4.0 took for an expiry, and so gave no ID. PySyncObj does not sync
+#: its journal, and loses grants in a power cut that are too young to have expired.
+ONCE_EXEMPT = {"pysyncobj": ("cluster.power-",)}
 
 
 def accepting(*ids):
@@ -41,7 +44,10 @@ def each_set_of_ids():
 def test_the_ids_of_a_recording_still_accept_its_failures(name, ids, tmp_path):
     done = replayed(name, tmp_path, accepting(*ids))
     assert done.parts
-    assert [(one.id, one.claim, one.cases) for one in done.parts if not one.tolerated] == []
+    new = [one for one in done.parts if not one.tolerated]
+    known = [one for one in new if not all(case.startswith(ONCE_EXEMPT.get(name, ())) for case in one.cases)]
+    assert [(one.id, one.claim, one.cases) for one in known] == []
+    assert len(new) < len(done.parts)
 
 
 @pytest.mark.parametrize("release", IDS)
