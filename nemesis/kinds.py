@@ -127,6 +127,8 @@ COMMAND = "command"
 UPGRADE = "upgrade"
 STARVE = "starve"
 RANDOM = "random"
+#: A partition's option that says when its TCP connections work again, and its values.
+RESUME, LATE, PROMPT = "resume", "late", "prompt"
 #: The `pace` of a random fault that `nemesis.walk` runs.
 CLUSTER_PACE = "cluster"
 #: Its values of `steps`, which `nemesis.walk.decks` defines.
@@ -155,7 +157,16 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
         PARTITION: Kind(
             Capability.CUT_LINKS,
             TargetType.LINKS,
-            {"port": Parameter(Form.PORT, about="cut only this named port")},
+            {
+                "port": Parameter(Form.PORT, about="cut only this named port"),
+                RESUME: Parameter(
+                    Form.CHOICE,
+                    choices=(LATE, PROMPT),
+                    about="by default, TCP backs off, so a connection may stay silent for as long again as it was cut "
+                    "(`late`). With `prompt`, it resumes within 0.2 s of the healing. That needs nftables and IPv4, "
+                    "and does not apply to `port` or over SSH",
+                ),
+            },
             about="Nothing gets through, and no error is reported. Needs a `target` to isolate, `shape` or `cuts`.",
         ),
         FLAPPING: Kind(

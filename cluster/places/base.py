@@ -232,6 +232,14 @@ class CutsPorts(Protocol):
 
 
 @runtime_checkable
+class SupportsPromptCuts(Protocol):
+    """A place, or its links, in which TCP's backoff would prolong a cut, and which can prevent that."""
+
+    def set_prompt(self, links: Iterable[Link]) -> None:
+        """Name the links whose connections resume as soon as they are healed, from the next `Place.set_cuts` on."""
+
+
+@runtime_checkable
 class DetectsProxyBypass(Protocol):
     """A place whose nodes might bypass the proxies that cut links."""
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
-from cluster.places.base import Link, LinkCounts, PortCut, Shaping
+from cluster.places.base import Link, LinkCounts, PortCut, Shaping, SupportsPromptCuts
 from cluster.systems.base import MAIN_PORT, Address, HasPorts, System
 
 
@@ -34,6 +34,10 @@ class LinkDelegation:
 
     async def set_cuts(self, links: Iterable[Link]) -> None:
         await self.links.set_cuts(links)
+
+    def set_prompt(self, links: Iterable[Link]) -> None:
+        if isinstance(self.links, SupportsPromptCuts):
+            self.links.set_prompt(links)
 
     async def probe_link(self, link: Link, timeout: float) -> bool:
         async with self.links.probe_address(link) as address:

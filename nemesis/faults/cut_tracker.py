@@ -6,9 +6,16 @@ The cuts of overlapping faults are combined, so a link stays cut until every fau
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
-from cluster.places.base import CutsPorts, Link, Place, PortCut
+from cluster.places.base import CutsPorts, Link, Place, PortCut, SupportsPromptCuts
 from cluster.systems.base import MAIN_PORT
+
+
+class _Cut(NamedTuple):
+    links: frozenset[Link]
+    port: str | None
+    prompt: bool
 
 
 class CutLinks:
@@ -16,11 +23,11 @@ class CutLinks:
 
     def __init__(self, place: Place) -> None:
         self._place = place
-        self._active: dict[str, tuple[frozenset[Link], str | None]] = {}
+        self._active: dict[str, _Cut] = {}
 
-    async def add(self, fault: str, links: frozenset[Link], port: str | None) -> None:
-        """Cut `links` on `port`, or on all ports if that is None."""
-        self._active[fault] = links, port
+    async def add(self, fault: str, links: frozenset[Link], port: str | None, *, prompt: bool = False) -> None:
+        """Cut `links` on `port`, or on all ports if that is None. After a `prompt` cut, TCP does not back off."""
+        self._active[fault] = _Cut(links, port, prompt)
         await self._set()
 
     async def drop(self, fault: str) -> None:
@@ -35,15 +42,18 @@ class CutLinks:
     def uncut(self, links: Iterable[Link], port: str | None) -> list[Link]:
         """Return the links that are open on `port`, by default the main port."""
         named = port or MAIN_PORT
-        cut = self._whole() | {link for links, of in self._active.values() if of == named for link in links}
-        return [link for link in links if link not in cut]
+        cuts = self._whole() | {link for cut in self._active.values() if cut.port == named for link in cut.links}
+        return [link for link in links if link not in cuts]
 
     def _whole(self) -> frozenset[Link]:
-        return frozenset(link for links, port in self._active.values() if port is None for link in links)
+        return frozenset(link for cut in self._active.values() if cut.port is None for link in cut.links)
 
     async def _set(self) -> None:
+        cuts = self._active.values()
+        if isinstance(self._place, SupportsPromptCuts):
+            self._place.set_prompt(self._whole().difference(*(cut.links for cut in cuts if not cut.prompt)))
         await self._place.set_cuts(self._whole())
         if isinstance(self._place, CutsPorts):
             await self._place.cut_ports(
-                PortCut(link, port) for links, port in self._active.values() if port is not None for link in links
+                PortCut(link, cut.port) for cut in cuts if cut.port is not None for link in cut.links
             )

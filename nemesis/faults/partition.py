@@ -14,7 +14,7 @@ from nemesis.faults.link_probes import Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
-from nemesis.kinds import FLAPPING, PARTITION
+from nemesis.kinds import FLAPPING, PARTITION, PROMPT, RESUME
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 
@@ -50,7 +50,7 @@ class Partitions:
     async def apply(self, fault: Fault) -> str:
         provable = self._provable.pop(fault.id)
         links, port = links_of(fault.detail["cuts"]), _port(fault.explicit)
-        await self._cuts.add(fault.id, links, port)
+        await self._cuts.add(fault.id, links, port, prompt=fault.explicit.given().get(RESUME) == PROMPT)
         step_signals.applied()
         slowest_s = max(provable.values())
         timeout_s = CUT_TIMEOUT_S if slowest_s < SLOW_S else SLOW_FACTOR * slowest_s

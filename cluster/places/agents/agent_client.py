@@ -83,6 +83,9 @@ class Agents:
         self._cuts.set_links(links)
         await self._apply()
 
+    def set_prompt(self, links: Iterable[Link]) -> None:
+        self._cuts.prompt = frozenset(links)
+
     def set_backends(self, addresses: Iterable[str]) -> None:
         """Name the services that a node loses whenever it cannot hear a majority of the nodes."""
         self._cuts.backends = frozenset(addresses)

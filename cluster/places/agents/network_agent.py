@@ -318,7 +318,7 @@ async def run_step(step: Step) -> str:
 
 def main() -> None:
     wanted = sys.argv[1:]
-    known = known_filters(node_port=int(os.environ.get(PORT_VARIABLE, NODE_PORT)))
+    known = known_filters(node_port=int(os.environ.get(PORT_VARIABLE, NODE_PORT)), prompt=True)
     filters = [one for one in known if not wanted or one.name in wanted]
     try:
         asyncio.run(Agent(os.environ[SECRET_VARIABLE], filters).serve())

@@ -16,6 +16,10 @@ Rules.
    faults does not depend on chance.
 6. With nft, each block has a timeout and expires unless renewed. iptables has no timeouts, so the caller must remove
    expired blocks.
+7. TCP doubles its pauses, so a connection may stay silent for as long again as it was cut. A *prompt* cut answers each
+   dropped data segment with "host unreachable", at which the sender undoes its last doubling (RFC 6069). The connection
+   stays open, and resumes within 0.2 s of the healing. New connections still hang, and only SO_ERROR shows the answer.
+   This needs nft, IPv4, and a network namespace with PROMPT_SYSCTLS. Anywhere else the cut is an ordinary one.
 
 Limits. Under a one-way cut, B's new connection to a dead A hangs instead of being refused, because A's RST is dropped.
 With iptables, a packet with 1 to 3 bytes of data passes a one-way cut, because u32 reads four bytes at a time.
@@ -38,6 +42,9 @@ NODE_PORT = 7420
 
 #: Marks the link proxies' own connections, which must not be redirected to them again.
 PROXY_MARK = 0xFE
+
+#: Lifts the rate limit from ICMP errors, for rule 7. A real host must keep its limit.
+PROMPT_SYSCTLS = {"net.ipv4.icmp_ratemask": "0"}
 
 #: The denominator of loss rates.
 WHOLE = 10_000
@@ -63,7 +70,7 @@ class Blocked:
     for (address, port). `away` lists clients, which have no filter of their own, so their traffic with the node's port
     is dropped in both directions. `thinned` holds (address, loss rate out of `WHOLE`) for independent random loss.
     `backends` have no filter either. All their packets are dropped except those to the node's port, so the node loses
-    its database while a load balancer still reaches it.
+    its database while a load balancer still reaches it. `prompt` has the other ends of the host's prompt cuts.
     """
 
     lost: frozenset[str] = field(default_factory=frozenset)
@@ -73,6 +80,7 @@ class Blocked:
     mute_at: frozenset[tuple[str, int]] = field(default_factory=frozenset)
     thinned: frozenset[tuple[str, int]] = field(default_factory=frozenset)
     backends: frozenset[str] = field(default_factory=frozenset)
+    prompt: frozenset[str] = field(default_factory=frozenset)
 
     def __bool__(self) -> bool:
         return any(asdict(self).values())
@@ -142,18 +150,24 @@ class Nft:
     """The packet filter implemented with nftables.
 
     Needs Linux 5.16 and nft 1.0.2 to see whether a TCP packet carries data. `run` names the table, `node_port` is where
-    the node listens.
+    the node listens. Without `prompt`, every cut is an ordinary one.
     """
 
     name = "nft"
 
-    def __init__(self, run: str = "", node_port: int = NODE_PORT, probes: range = PROBE_PORTS) -> None:
+    def __init__(
+        self, run: str = "", node_port: int = NODE_PORT, probes: range = PROBE_PORTS, *, prompt: bool = False
+    ) -> None:
         self._table = f"{TABLE}_{run}" if run else TABLE
         self._node_port = node_port
         self._probes = f"{probes[0]}-{probes[-1]}"
+        self._prompt = prompt
 
     def install(self) -> Sequence[Step]:
-        return [Step(("nft", "-f", "-"), self._empty() + _nft_table(self._table, self._node_port, self._probes))]
+        steps = [Step(("nft", "-f", "-"), self._empty() + _nft_table(self._table, self._node_port, self._probes))]
+        if self._prompt:  # a kernel may lack `reject`
+            steps.append(Step(("nft", "-f", "-"), _nft_prompt(self._table, self._probes), optional=True))
+        return steps
 
     def replace(self, blocked: Blocked, seconds: float | None) -> Sequence[Step]:
         lines = list(self._loss_rules(blocked.thinned))
@@ -241,6 +255,8 @@ table inet {name} {{
   set thinned6 {{ type ipv6_addr; flags timeout; }}
   set backends4 {{ type ipv4_addr; flags timeout; }}
   set backends6 {{ type ipv6_addr; flags timeout; }}
+  set prompt4 {{ type ipv4_addr; flags timeout; }}
+  set prompt6 {{ type ipv6_addr; flags timeout; }}
   chain backend {{
     tcp dport {node_port} return
     meta l4proto {{ tcp, udp }} drop
@@ -285,6 +301,22 @@ table inet {name} {{
     ip6 daddr @away6 tcp sport {node_port} drop
   }}
 }}
+"""
+
+
+def _nft_prompt(name: str, probes: str) -> str:
+    """Return the rules that answer the data which a prompt cut drops, and that let those answers through the cut."""
+    answer = "tcp flags & (syn | rst) == 0 @ih,0,8 >= 0 reject with icmp type host-unreachable"
+    return f"""\
+table inet {name} {{
+  chain prompt {{
+    type filter hook input priority -301; policy accept;
+    tcp dport {probes} accept
+    ip saddr @prompt4 ip saddr @lost4 {answer}
+    ip saddr @prompt4 ip saddr @mute4 {answer}
+  }}
+}}
+insert rule inet {name} input ip saddr @prompt4 icmp type destination-unreachable icmp code host-unreachable accept
 """
 
 
@@ -399,10 +431,12 @@ def _by_family(addresses: Iterable[str]) -> tuple[list[str], list[str]]:
     return [one for one in listed if ":" not in one], [one for one in listed if ":" in one]
 
 
-def filters(run: str = "", node_port: int = NODE_PORT, probes: range = PROBE_PORTS) -> tuple[Filter, ...]:
+def filters(
+    run: str = "", node_port: int = NODE_PORT, probes: range = PROBE_PORTS, *, prompt: bool = False
+) -> tuple[Filter, ...]:
     """Return the filters in order of preference."""
     given = run, node_port, probes
-    return Nft(*given), Iptables(*given), Iptables(*given, legacy=True)
+    return Nft(*given, prompt=prompt), Iptables(*given), Iptables(*given, legacy=True)
 
 
 FILTERS = filters()

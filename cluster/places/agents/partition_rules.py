@@ -24,6 +24,8 @@ class Cuts:
         self.backends: frozenset[str] = frozenset()
         #: The hosts that are not nodes. Their links can be cut, but they count towards no majority.
         self.other_services: frozenset[str] = frozenset()
+        #: The cut links whose connections resume as soon as they are healed.
+        self.prompt: frozenset[Link] = frozenset()
 
     def __bool__(self) -> bool:
         return bool(self._links or self._port_cuts or self._clients or self._losses)
@@ -85,6 +87,7 @@ class Cuts:
                     if port in self._ports[node]:
                         where = self.address(link.source), self._ports[node][port].port
                         (lost_at if both else mute_at).add(where)
+        prompt = {end for link in self.prompt & self._links if name in link for end in link if end != name}
         return Blocked(
             frozenset(map(self.address, lost)),
             frozenset(map(self.address, silent - lost)),
@@ -97,4 +100,5 @@ class Cuts:
                 if link.target == name
             ),
             self.backends if name in nodes and 2 * len(silent & nodes) >= len(nodes) else frozenset(),
+            frozenset(map(self.address, prompt)),
         )

@@ -15,7 +15,7 @@ import psutil
 
 from cluster.address import is_loopback
 from cluster.errors import PlaceError
-from cluster.places.base import Link, LinkCounts, PortCut, Shaping
+from cluster.places.base import Link, LinkCounts, PortCut, Shaping, SupportsPromptCuts
 from cluster.places.link_interface import Links
 from cluster.places.networks.proxied import ProxyLinks, connections
 from cluster.places.proxies.port_links import PortLinks
@@ -56,6 +56,10 @@ class ClientLinks:
         wanted = list(links)
         for owner in (self._of_clients, self._between_nodes):
             await owner.set_cuts(link for link in wanted if self._owner(link) is owner)
+
+    def set_prompt(self, links: Iterable[Link]) -> None:
+        if isinstance(self._between_nodes, SupportsPromptCuts):
+            self._between_nodes.set_prompt(links)
 
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
         wanted = list(cuts)

@@ -23,6 +23,7 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.places.agents.agent_client import Agents
 from cluster.places.agents.network_agent import AGENT_PORT, PORT_VARIABLE, SECRET_VARIABLE
+from cluster.places.agents.packet_filter import PROMPT_SYSCTLS
 from cluster.places.base import LOOPBACK
 from cluster.places.docker.container_settings import Containers, describe_state
 from cluster.places.docker.engine import AGENT_ROLE
@@ -112,7 +113,7 @@ async def lay_out(
             attachment = {"network": outer.name, "ports": {f"{port}/tcp": (LOOPBACK, 0) for port in served}}
         container = client.containers.create(
             **containers.common(node, AGENT_ROLE),
-            **endpoint.options,
+            **{**endpoint.options, "sysctls": PROMPT_SYSCTLS | endpoint.options.get("sysctls", {})},
             **attachment,
             command=["python3", "-m", "cluster.places.agents.network_agent", *agent_arguments],
             environment={SECRET_VARIABLE: agents.secret, PORT_VARIABLE: str(endpoint.port)},

@@ -10,7 +10,7 @@ from functools import partial
 from cluster.concurrency import all_of, uncancellable
 from cluster.errors import PlaceError
 from cluster.places.agents.network_agent import AgentError, run_step
-from cluster.places.agents.packet_filter import Blocked, Nft, Step
+from cluster.places.agents.packet_filter import PROMPT_SYSCTLS, Blocked, Nft, Step
 from cluster.places.agents.partition_rules import Cuts
 from cluster.places.agents.probe_connections import ProbePorts, relay
 from cluster.places.base import Link, LinkCounts, PortCut, Shaping
@@ -21,6 +21,9 @@ from cluster.systems.base import MAIN_PORT, Address
 
 #: Linux's default ephemeral port range.
 OPENED_FROM = range(32_768, 61_000)
+_SYSCTLS = [
+    Step(("tee", f"/proc/sys/{name.replace('.', '/')}"), value, optional=True) for name, value in PROMPT_SYSCTLS.items()
+]
 
 
 class HostLinks:
@@ -31,7 +34,7 @@ class HostLinks:
 
     def __init__(self, hosts: Hosts, node_port: int) -> None:
         self._hosts = hosts
-        self._filter = Nft(node_port=node_port)
+        self._filter = Nft(node_port=node_port, prompt=True)
         self._packets = PacketLinks(hosts)
         self._frames = FrameProxies(hosts, self._run, self._reset_nodes)
         self._cuts = Cuts()
@@ -53,6 +56,9 @@ class HostLinks:
         """Cut the given links on all ports, replacing the previous set of whole-link cuts."""
         self._cuts.set_links(links)
         await self._apply()
+
+    def set_prompt(self, links: Iterable[Link]) -> None:
+        self._cuts.prompt = frozenset(links)
 
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
         """Replace the set of cuts that block a single port of a link. Cuts of whole links are not affected."""
@@ -81,7 +87,7 @@ class HostLinks:
         blocked = self._cuts.blocked_at(host.name)
         if blocked == self._blocked.get(host.name, Blocked()):
             return
-        install = self._filter.install() if host.name not in self._blocked else ()
+        install = (*self._filter.install(), *_SYSCTLS) if host.name not in self._blocked else ()
         # No timeout is needed, because the hosts end with this process.
         for step in (*install, *self._filter.replace(blocked, None)):
             await self._run(host, step)
