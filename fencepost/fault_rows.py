@@ -1,41 +1,26 @@
-"""The rows into which tables group the kinds of fault. Audit statements store their names, so those cannot change."""
+"""The rows into which tables group the kinds of fault."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-
 from checker import chance_counts
 from checker.chance_counts import ANY, Chances, FaultCounts
-from checker.claims.coverage import FAULT_KINDS
+from checker.faults.traits import Row, traits
 
-NO_FAULT, OTHER_FAULTS = "no fault", "other faults"
-KILLS, PARTITIONS, PAUSES, CLOCKS, POWER = "node kills", "partitions", "node pauses", "clock jumps", "power cuts"
-CLIENT_KILLS, CLIENT_PAUSES = "client kills", "client pauses"
-FAILOVERS, FULL_CRASHES = "failovers", "crashes of all nodes"
-#: The kinds of fault of each row. A kind belongs to the first row that has it.
-ROWS: Mapping[str, Sequence[str]] = {
-    NO_FAULT: (chance_counts.NO_FAULT,),
-    KILLS: ("kill", "crash-loop"),
-    PARTITIONS: ("partition", "flapping"),
-    PAUSES: ("pause",),
-    FAILOVERS: (chance_counts.FAILOVER,),
-    FULL_CRASHES: (chance_counts.FULL_CRASH,),
-    CLOCKS: ("clock",),
-    POWER: ("power-cut", "disk-lose-unsynced"),
-    "clean restarts": ("stop",),
-    "upgrades": ("upgrade",),
-    "faulty links": FAULT_KINDS["links"],
-    "faulty disks": (*FAULT_KINDS["disks"], *FAULT_KINDS["files"]),
-    CLIENT_KILLS: ("client-kill",),
-    CLIENT_PAUSES: ("client-pause",),
-    "client clocks": ("client-clock",),
-    "request faults": FAULT_KINDS["clients"],
-    OTHER_FAULTS: (),
+NO_FAULT, FAILOVERS = Row.NO_FAULT.value, Row.FAILOVERS.value
+KILLS, PARTITIONS, PAUSES = Row.KILLS.value, Row.PARTITIONS.value, Row.PAUSES.value
+CLOCKS, POWER = Row.CLOCKS.value, Row.POWER.value
+CLIENT_KILLS, CLIENT_PAUSES = Row.CLIENT_KILLS.value, Row.CLIENT_PAUSES.value
+ROWS = tuple(row.value for row in Row)
+#: The events that chances are counted across, although they are not kinds of fault.
+_OF_OCCASIONS = {
+    chance_counts.NO_FAULT: Row.NO_FAULT,
+    chance_counts.FAILOVER: Row.FAILOVERS,
+    chance_counts.FULL_CRASH: Row.FULL_CRASHES,
 }
 
 
 def row_of(kind: str) -> str:
-    return next((name for name, kinds in ROWS.items() if kind in kinds), OTHER_FAULTS)
+    return _OF_OCCASIONS.get(kind, traits(kind).row).value
 
 
 def by_row(chances: Chances) -> dict[str, FaultCounts]:

@@ -1,4 +1,4 @@
-"""The fault kinds, with their required capabilities, target types and parameters.
+"""The fault kinds, with their required capabilities, target types and parameters, and how the testbed uses each.
 
 Parameters are described as data, so that one reader, writer and validator serve all kinds. A parameter's `form`
 determines its syntax in a file and its type in a `FaultSpec`.
@@ -7,12 +7,15 @@ determines its syntax in a file and its type in a `FaultSpec`.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
-from enum import StrEnum
+from dataclasses import KW_ONLY, dataclass, field
+from enum import Enum, StrEnum, auto
 from types import MappingProxyType
 
 from cluster.faulty.power import Keeps
 from cluster.places.base import Capability, Clock
+from nemesis import drawing
+from nemesis.drawing import Draw, Move, Part
+from nemesis.drawing import Value as Value
 
 
 class Form(StrEnum):
@@ -45,7 +48,15 @@ class TargetType(StrEnum):
     NOBODY = "nobody"  # composed of other kinds
 
 
-Value = int | float | str | tuple[int, int] | tuple[str, ...]
+class Proxy(Enum):
+    """What a proxy in front of each client is to a kind of fault."""
+
+    FAILS_MESSAGE = auto()  # it ends one request with an error, so the fault has no duration
+    HOLDS_MESSAGE = auto()  # it delays one request or reply
+    NEEDED = auto()  # it injects the fault in another way
+    SHOWS_RETRIES = auto()  # the fault makes libraries retry, which only the recorded traffic shows
+    HARMLESS = auto()  # the fault looks the same through it
+    AVOIDED = auto()  # the fault may not: connections to a dead server are reset rather than refused
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +79,9 @@ class Kind:
 
     Exactly one of the parameters in `one_of` must be given. `nodes_min` is the minimum cluster size. `targets` maps the
     allowed target names to their minimum cluster sizes; if empty, all are allowed.
+
+    The keyword-only fields have no default: other modules derive their lists from them, and a kind that was left out
+    of one would go unnoticed. What the checker knows about a kind is in `checker.faults.traits`.
     """
 
     needs: Capability | None
@@ -76,8 +90,22 @@ class Kind:
     one_of: Collection[str] = ()
     nodes_min: int = 1
     targets: Mapping[str, int] = field(default_factory=dict)
+    _: KW_ONLY
     #: Its effect and how it ends, for the manual.
-    about: str = ""
+    about: str
+    #: How the fault `random` draws it; None if it cannot.
+    random: Draw | None
+    #: How the search uses it; None if it does not (see `nemesis.walk.moves`).
+    move: Move | None
+    #: The next milder kind. If that shows a bug too, what only this one does is innocent.
+    weaker: str | None
+    #: The kind that does the same to a client, but is aimed at it instead of its server.
+    alike: str | None
+    proxy: Proxy
+    #: Whether its targets certainly answer nothing from the fault's start until it is healed.
+    keeps_down: bool
+    #: Whether it can name a service that is not a node, such as a balancer.
+    hits_services: bool
 
 
 PARTITION = "partition"
@@ -136,12 +164,6 @@ STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "
 MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS = STEPS
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
-HOLDS = (HOLD_REQUEST, HOLD_REPLY)
-#: These end one request with an error, and have no duration.
-FAILURES = (*DROPS, ERROR_REPLY)
-MESSAGE_FAULTS = (*DROPS, *HOLDS, ERROR_REPLY)
-#: These need a proxy per client.
-WIRE_FAULTS = (*MESSAGE_FAULTS, CLIENT_DISCONNECT)
 
 #: Longer delays are equivalent to partitions for any protocol with timeouts of seconds.
 _DELAY = (1, 60_000)
@@ -152,11 +174,11 @@ _MESSAGE = {
     "nth": Parameter(Form.ORDINAL, 1, about="which of the matching requests"),
 }
 
+# fmt: off
 KINDS: Mapping[str, Kind] = MappingProxyType(
     {
         PARTITION: Kind(
-            Capability.CUT_LINKS,
-            TargetType.LINKS,
+            Capability.CUT_LINKS, TargetType.LINKS,
             {
                 "port": Parameter(Form.PORT, about="cut only this named port"),
                 RESUME: Parameter(
@@ -168,111 +190,138 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                 ),
             },
             about="Nothing gets through, and no error is reported. Needs a `target` to isolate, `shape` or `cuts`.",
+            # It has several shapes, and leaves a leader with conflicting writes. Nodes also restart between epochs.
+            random=Draw(only_named=False), move=Move(Part.OUTAGE, 32, rank=3),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=True,
         ),
         FLAPPING: Kind(
-            Capability.CUT_LINKS,
-            TargetType.LINKS,
+            Capability.CUT_LINKS, TargetType.LINKS,
             {
                 "port": Parameter(Form.PORT, about="cut only this named port"),
                 "down": Parameter(Form.SPAN, (100, 800), limits=_PHASE, about="time cut"),
                 "up": Parameter(Form.SPAN, (100, 800), limits=_PHASE, about="time connected"),
             },
             about="The links are cut and restored repeatedly.",
+            random=Draw(only_named=False), move=Move(Part.HINDRANCE, 1, drawing.walk_flapping, rank=8),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=True,
         ),
         DELAY: Kind(
-            Capability.SHAPE_LINKS,
-            TargetType.LINKS,
+            Capability.SHAPE_LINKS, TargetType.LINKS,
             {"delay": Parameter(Form.SPAN, required=True, limits=_DELAY, about="drawn for each chunk")},
             about="Data arrives late, but in order.",
+            random=Draw(drawing.random_delay, only_named=False),
+            move=Move(Part.BACKGROUND, 2, drawing.walk_delay, rank=18, several=True),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         THROTTLE: Kind(
-            Capability.SHAPE_LINKS,
-            TargetType.LINKS,
+            Capability.SHAPE_LINKS, TargetType.LINKS,
             {"rate": Parameter(Form.SPEED, required=True, limits=(100, 1e12), about="such as `20KB/s`")},
             about="Bandwidth is limited.",
+            random=Draw(drawing.random_throttle, only_named=False),
+            move=Move(Part.HINDRANCE, 0.5, drawing.walk_throttle, rank=15),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
-        STALL: Kind(Capability.SHAPE_LINKS, TargetType.LINKS, about="Open connections stop, while new ones work."),
+        STALL: Kind(
+            Capability.SHAPE_LINKS, TargetType.LINKS,
+            about="Open connections stop, while new ones work.",
+            random=Draw(only_named=False), move=Move(Part.HINDRANCE, 1, rank=13),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
+        ),
         RESET: Kind(
-            Capability.SHAPE_LINKS,
-            TargetType.LINKS,
+            Capability.SHAPE_LINKS, TargetType.LINKS,
             {"interval": Parameter(Form.SPAN, (200, 1000), limits=_PHASE, about="time between resets")},
             about="Connections are reset repeatedly.",
+            random=Draw(only_named=False), move=Move(Part.HINDRANCE, 1, lambda _: {"interval": (20, 400)}, rank=12),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         LARGE_PACKETS: Kind(
-            Capability.SHAPE_LINKS,
-            TargetType.LINKS,
+            Capability.SHAPE_LINKS, TargetType.LINKS,
             {"largest": Parameter(Form.SIZE, 1000, limits=(64, 1e6), about="the largest chunk that passes")},
             about="A large chunk blocks its connection.",
+            random=Draw(drawing.random_largest, only_named=False),
+            move=Move(Part.HINDRANCE, 0.5, drawing.walk_large_packets, rank=14),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         LOSS: Kind(
-            Capability.LOSE_PACKETS,
-            TargetType.LINKS,
+            Capability.LOSE_PACKETS, TargetType.LINKS,
             {"share": Parameter(Form.SHARE, 0.05, about="of the packets")},
             about="Packets are lost, and TCP retransmits them.",
+            random=Draw(drawing.random_share, only_named=False), move=Move(Part.BACKGROUND, 0.5, rank=19),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         DUPLICATE: Kind(
-            Capability.SHAPE_FRAMES,
-            TargetType.LINKS,
+            Capability.SHAPE_FRAMES, TargetType.LINKS,
             {"share": Parameter(Form.SHARE, 0.2, about="of the frames")},
             about="Frames arrive twice.",
+            random=Draw(drawing.random_share, only_named=False), move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         REORDER: Kind(
-            Capability.SHAPE_FRAMES,
-            TargetType.LINKS,
+            Capability.SHAPE_FRAMES, TargetType.LINKS,
             {"share": Parameter(Form.SHARE, 0.2, about="of the frames")},
             about="Frames arrive out of order.",
+            random=Draw(drawing.random_share, only_named=False), move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         CORRUPT: Kind(
-            Capability.CORRUPT_LINKS,
-            TargetType.LINKS,
+            Capability.CORRUPT_LINKS, TargetType.LINKS,
             {"share": Parameter(Form.SHARE, 0.05, about="of the chunks")},
             about="Bits are flipped in a way that TCP does not notice.",
+            random=Draw(drawing.random_share, only_named=False), move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         KILL: Kind(
-            Capability.KILL,
-            TargetType.NODES,
+            Capability.KILL, TargetType.NODES,
             {"stagger": Parameter(Form.SPAN, limits=(0, 2_000), about="delay between restarts, in random order")},
             about="All targets get SIGKILL at once, and later restart with the same data.",
+            random=Draw(drawing.random_stagger, only_named=False),
+            move=Move(Part.OUTAGE, 8, drawing.walk_kill, rank=1, several=True),
+            weaker=PAUSE, alike=None, proxy=Proxy.AVOIDED, keeps_down=True, hits_services=True,
         ),
         STOP: Kind(
-            Capability.KILL,
-            TargetType.NODES,
+            Capability.KILL, TargetType.NODES,
             about="The node gets SIGTERM, and SIGKILL after 3 s. It later restarts. With `compose` or `image`, "
             "SIGKILL comes after `stop_grace_period`: 10 s by default, and at most 15 s.",
+            random=Draw(only_named=False), move=Move(Part.OUTAGE, 1, rank=5),
+            weaker=PAUSE, alike=None, proxy=Proxy.AVOIDED, keeps_down=True, hits_services=True,
         ),
         CRASH_LOOP: Kind(
-            Capability.KILL,
-            TargetType.NODES,
+            Capability.KILL, TargetType.NODES,
             {
                 "down": Parameter(Form.SPAN, (50, 500), limits=_PHASE, about="time down"),
                 "up": Parameter(Form.SPAN, (100, 1500), limits=_PHASE, about="time up"),
             },
             about="The node is killed and restarted repeatedly, and left running.",
+            random=Draw(only_named=False), move=Move(Part.HINDRANCE, 1, rank=7),
+            weaker=KILL, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=True,
         ),
         PAUSE: Kind(
-            Capability.PAUSE,
-            TargetType.NODES,
+            Capability.PAUSE, TargetType.NODES,
             about="The node gets SIGSTOP, and later SIGCONT. Its connections stay open.",
+            random=Draw(only_named=False), move=Move(Part.OUTAGE, 2, rank=4, several=True),
+            weaker=None, alike=None, proxy=Proxy.SHOWS_RETRIES, keeps_down=True, hits_services=True,
         ),
         CLIENT_PARTITION: Kind(
-            Capability.CUT_CLIENTS,
-            TargetType.NODES,
+            Capability.CUT_CLIENTS, TargetType.NODES,
             about="The node is cut off from clients, but not from its peers. Queued bytes arrive afterwards.",
+            random=Draw(only_named=False), move=Move(Part.HINDRANCE, 0.5, rank=17),
+            weaker=None, alike=CLIENT_DISCONNECT, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         LOSE_REPLY: Kind(
-            Capability.LOSE_REPLIES,
-            TargetType.NODES,
+            Capability.LOSE_REPLIES, TargetType.NODES,
             about="The node executes its next request, but the reply is lost and the connection reset.",
+            random=Draw(only_named=True), move=None,
+            weaker=None, alike=DROP_REPLY, proxy=Proxy.SHOWS_RETRIES, keeps_down=False, hits_services=False,
         ),
         CLIENT_PAUSE: Kind(
-            None,
-            TargetType.CLIENTS,
+            None, TargetType.CLIENTS,
             about="The client is paused, and may outlive its lease. A library's client gets SIGSTOP, which also stops "
             "its renewals.",
+            random=Draw(only_named=False), move=Move(Part.BACKGROUND, 0.5, rank=22),
+            weaker=None, alike=None, proxy=Proxy.HARMLESS, keeps_down=False, hits_services=False,
         ),
         CLIENT_KILL: Kind(
-            Capability.HAVE_CLIENT_PROCESSES,
-            TargetType.CLIENTS,
+            Capability.HAVE_CLIENT_PROCESSES, TargetType.CLIENTS,
             {
                 "by": Parameter(
                     Form.CHOICE,
@@ -282,38 +331,43 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                 )
             },
             about="A library's client is ended, and replaced when the fault ends. One that lingers for 2 s is killed.",
+            random=Draw(only_named=True), move=Move(Part.BACKGROUND, 2, rank=23),
+            weaker=None, alike=None, proxy=Proxy.HARMLESS, keeps_down=False, hits_services=False,
         ),
         CLIENT_CLOCK: Kind(
-            Capability.HAVE_CLIENT_PROCESSES,
-            TargetType.CLIENTS,
+            Capability.HAVE_CLIENT_PROCESSES, TargetType.CLIENTS,
             {"jump": Parameter(Form.STEP, required=True, about="such as `+60s`")},
             about="The wall clock of a library's client jumps.",
+            random=Draw(drawing.random_client_clock, only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.HARMLESS, keeps_down=False, hits_services=False,
         ),
         CLIENT_DISCONNECT: Kind(
-            Capability.LOSE_REPLIES,
-            TargetType.CLIENTS,
+            Capability.LOSE_REPLIES, TargetType.CLIENTS,
             {
                 "mode": Parameter(
                     Form.CHOICE, "silent", choices=("silent", "reset"), about="whether its connections hang or fail"
                 )
             },
             about="The client cannot reach any node.",
+            random=Draw(only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.NEEDED, keeps_down=False, hits_services=False,
         ),
         DROP_REQUEST: Kind(
-            Capability.LOSE_REPLIES,
-            TargetType.CLIENTS,
+            Capability.LOSE_REPLIES, TargetType.CLIENTS,
             _MESSAGE,
             about="One request is lost, and its connection reset. Needs no `for`.",
+            random=Draw(only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.FAILS_MESSAGE, keeps_down=False, hits_services=False,
         ),
         DROP_REPLY: Kind(
-            Capability.LOSE_REPLIES,
-            TargetType.CLIENTS,
+            Capability.LOSE_REPLIES, TargetType.CLIENTS,
             _MESSAGE,
             about="One request is executed, but its reply is lost and its connection reset. Needs no `for`.",
+            random=Draw(only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.FAILS_MESSAGE, keeps_down=False, hits_services=False,
         ),
         ERROR_REPLY: Kind(
-            Capability.LOSE_REPLIES,
-            TargetType.CLIENTS,
+            Capability.LOSE_REPLIES, TargetType.CLIENTS,
             {
                 **_MESSAGE,
                 "sender": Parameter(
@@ -321,18 +375,22 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                 ),
             },
             about="One request fails with an error that its server can send. Needs no `for`.",
+            random=Draw(only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.FAILS_MESSAGE, keeps_down=False, hits_services=False,
         ),
         HOLD_REQUEST: Kind(
-            Capability.LOSE_REPLIES,
-            TargetType.CLIENTS,
+            Capability.LOSE_REPLIES, TargetType.CLIENTS,
             _MESSAGE,
             about="One request is delayed, with everything behind it.",
+            random=Draw(only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.HOLDS_MESSAGE, keeps_down=False, hits_services=False,
         ),
         HOLD_REPLY: Kind(
-            Capability.LOSE_REPLIES,
-            TargetType.CLIENTS,
+            Capability.LOSE_REPLIES, TargetType.CLIENTS,
             _MESSAGE,
             about="One reply is delayed, with everything behind it.",
+            random=Draw(only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.HOLDS_MESSAGE, keeps_down=False, hits_services=False,
         ),
         CLOCK: Kind(
             Capability.TURN_LEASE_CLOCKS,  # or wall clocks: see `needs`
@@ -349,33 +407,45 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             one_of=("jump", "strobe", "rate"),
             about="The node's clock jumps or runs at the wrong speed. A lease clock never goes back, even when the "
             "fault ends.",
+            random=Draw(drawing.random_clock, only_named=True),
+            move=Move(Part.BACKGROUND, 1, drawing.walk_clock, rank=21),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
-        DISK_STALL: Kind(Capability.BREAK_DISKS, TargetType.NODES, about="Writes block until the fault ends."),
+        DISK_STALL: Kind(
+            Capability.BREAK_DISKS, TargetType.NODES,
+            about="Writes block until the fault ends.",
+            random=Draw(only_named=False), move=Move(Part.HINDRANCE, 1, rank=9),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
+        ),
         DISK_SLOW: Kind(
-            Capability.BREAK_DISKS,
-            TargetType.NODES,
+            Capability.BREAK_DISKS, TargetType.NODES,
             {"slow": Parameter(Form.SPAN, (20, 200), limits=(1, 10_000), about="time per sync, drawn once")},
             about="Syncs are slow. A kill meanwhile loses unsynced data; other kills lose none.",
+            random=Draw(only_named=False),
+            move=Move(Part.BACKGROUND, 2, lambda _: {"slow": (5, 300)}, rank=20, several=True),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         DISK_FULL: Kind(
-            Capability.BREAK_DISKS,
-            TargetType.NODES,
+            Capability.BREAK_DISKS, TargetType.NODES,
             about="Writes fail with ENOSPC. A node that exits is restarted when the fault ends.",
+            random=Draw(only_named=False), move=Move(Part.HINDRANCE, 0.5, rank=10),
+            weaker=KILL, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         DISK_ERROR: Kind(
-            Capability.BREAK_DISKS,
-            TargetType.NODES,
+            Capability.BREAK_DISKS, TargetType.NODES,
             about="Writes and syncs fail with EIO. A node that exits is restarted when the fault ends.",
+            random=Draw(only_named=False), move=Move(Part.HINDRANCE, 0.5, rank=11),
+            weaker=KILL, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         DISK_LOSE_UNSYNCED: Kind(
-            Capability.BREAK_DISKS,
-            TargetType.NODES,
+            Capability.BREAK_DISKS, TargetType.NODES,
             {"slow": Parameter(Form.SPAN, (20, 60), about="time per sync, drawn once")},
             about="The node is killed while it has unsynced data, and restarts without that data.",
+            random=Draw(only_named=False), move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         POWER_CUT: Kind(
-            Capability.CUT_POWER,
-            TargetType.NODES,
+            Capability.CUT_POWER, TargetType.NODES,
             {
                 "before": Parameter(
                     Form.CALL,
@@ -400,10 +470,11 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             },
             about="All targets lose power at one instant, and restart without what they had not synced. The history "
             "lists their disk calls under `detail.calls`.",
+            random=Draw(only_named=True), move=Move(Part.OUTAGE, 8, drawing.walk_power_cut, rank=2, several=True),
+            weaker=KILL, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         DISK_FLIP: Kind(
-            Capability.CHANGE_FILES,
-            TargetType.NODES,
+            Capability.CHANGE_FILES, TargetType.NODES,
             {
                 "file": Parameter(Form.PATTERN, "*", about="one non-empty match is drawn"),
                 "bits": Parameter(Form.SIZE, 1, limits=(1, 1e6), about="how many bits to flip"),
@@ -412,20 +483,22 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             },
             about="The node is killed, and restarts with flipped bits in a file. If it refuses to start, its data is "
             "restored.",
+            random=Draw(drawing.random_bits, only_named=False), move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         DISK_TRUNCATE: Kind(
-            Capability.CHANGE_FILES,
-            TargetType.NODES,
+            Capability.CHANGE_FILES, TargetType.NODES,
             {
                 "file": Parameter(Form.PATTERN, "*", about="one non-empty match is drawn"),
                 "share": Parameter(Form.SHARE, 0.3, about="the part to cut off"),
             },
             about="The node is killed, and restarts with a truncated file. If it refuses to start, its data is "
             "restored.",
+            random=Draw(only_named=False), move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         DISK_RESTORE: Kind(
-            Capability.CHANGE_FILES,
-            TargetType.NODES,
+            Capability.CHANGE_FILES, TargetType.NODES,
             {
                 "age": Parameter(
                     Form.SPAN, required=True, limits=(100, 3_600_000), about="of the copy; at most that of the run"
@@ -433,24 +506,27 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             },
             about="The node is killed, and restarts with an old copy of its data. This breaks the assumptions of any "
             "replicated system.",
+            random=Draw(drawing.random_age, only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         DISK_WIPE: Kind(
-            Capability.CHANGE_FILES,
-            TargetType.NODES,
+            Capability.CHANGE_FILES, TargetType.NODES,
             about="The node is killed, and restarts without its data. This breaks the assumptions of any replicated "
             "system.",
+            random=Draw(only_named=True), move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         TRANSFER: Kind(
-            Capability.MOVE_LEADERSHIP,
-            TargetType.NODES,
+            Capability.MOVE_LEADERSHIP, TargetType.NODES,
             {"interval": Parameter(Form.SPAN, limits=_PHASE, about="repeat, each time to a random target")},
             nodes_min=2,
             targets={"follower": 2},
             about="Leadership moves to the node.",
+            random=Draw(drawing.random_interval, only_named=False), move=Move(Part.OPERATION, 3, rank=24),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         MEMBERSHIP: Kind(
-            Capability.CHANGE_MEMBERS,
-            TargetType.NODES,
+            Capability.CHANGE_MEMBERS, TargetType.NODES,
             {
                 "change": Parameter(
                     Form.CHOICE,
@@ -464,10 +540,11 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             targets=dict.fromkeys(("one", "minority", "leader", "follower"), 3),
             about="The node is removed from the cluster, and later added again, which needs a majority. Skipped if "
             "the remaining nodes would have no quorum.",
+            random=Draw(drawing.random_change, only_named=False), move=Move(Part.HINDRANCE, 2, rank=6),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         COMMAND: Kind(
-            Capability.RUN_COMMANDS,
-            TargetType.NODES,
+            Capability.RUN_COMMANDS, TargetType.NODES,
             {
                 "name": Parameter(Form.NAME, required=True, about="the command"),
                 "node": Parameter(Form.NAME, about="the node that its placeholders stand for; by default, the target"),
@@ -479,12 +556,15 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                 ),
             },
             about="One of the declared `commands` runs in the node's container. It must end within 20 s.",
+            random=None, move=Move(Part.OPERATION, 4, rank=25),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         UPGRADE: Kind(
-            Capability.REPLACE_IMAGES,
-            TargetType.NODES,
+            Capability.REPLACE_IMAGES, TargetType.NODES,
             about="The node starts the run on the `previous` image. It is stopped, and restarts on the new one with "
             "the same address, settings and volumes.",
+            random=None, move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         STARVE: Kind(
             Capability.STARVE_CPU,  # or memory: see `needs`
@@ -495,10 +575,12 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             },
             one_of=("cpu", "memory"),
             about="The node's CPU or memory is limited. It restarts if it ran out of memory.",
+            random=Draw(drawing.random_starve, only_named=False),
+            move=Move(Part.HINDRANCE, 0.5, lambda _: {"cpu": 0.02}, rank=16),
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
         RANDOM: Kind(
-            None,
-            TargetType.NOBODY,
+            None, TargetType.NOBODY,
             {
                 "kinds": Parameter(
                     Form.KINDS,
@@ -525,9 +607,25 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             "are drawn only between nodes. For a library on several nodes, every second fault kills, pauses or "
             "isolates the leader, or else each node in turn, unless you name `kinds`. If leases are fixed, a "
             "holder is paused meanwhile.",
+            random=None, move=None,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
         ),
     }
 )
+# fmt: on
+
+
+def with_proxy(*uses: Proxy) -> tuple[str, ...]:
+    """Return the kinds that use a proxy in one of these ways."""
+    return tuple(name for name, kind in KINDS.items() if kind.proxy in uses)
+
+
+HOLDS = with_proxy(Proxy.HOLDS_MESSAGE)
+#: These end one request with an error, and have no duration.
+FAILURES = with_proxy(Proxy.FAILS_MESSAGE)
+MESSAGE_FAULTS = (*FAILURES, *HOLDS)
+#: These need a proxy per client.
+WIRE_FAULTS = (*MESSAGE_FAULTS, *with_proxy(Proxy.NEEDED))
 
 
 def parameters(kind: str) -> Mapping[str, Parameter]:

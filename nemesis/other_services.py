@@ -15,7 +15,7 @@ from nemesis import kinds
 from nemesis.spec import FaultSpec
 
 #: The kinds of fault that can name such a service.
-KINDS = (kinds.KILL, kinds.STOP, kinds.CRASH_LOOP, kinds.PAUSE, kinds.PARTITION, kinds.FLAPPING)
+KINDS = tuple(name for name, kind in kinds.KINDS.items() if kind.hits_services)
 
 
 @runtime_checkable

@@ -13,12 +13,11 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from types import MappingProxyType
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from cluster.places.base import Capability
 from nemesis import kinds
-from nemesis.kinds import KINDS, RANDOM, TargetType, Value
+from nemesis.kinds import KINDS, RANDOM, TargetType
 from nemesis.spec import (
     CLIENT_TARGETS,
     FOR_NS_MIN,
@@ -38,9 +37,7 @@ MS = 1_000_000
 RANDOM_THROUGHOUT = FaultSpec(RANDOM, every_ns=5_000 * MS, for_ns=3_000 * MS)
 
 #: Never drawn unless they are named.
-ONLY_WHEN_NAMED = frozenset(
-    {kinds.CLOCK, kinds.DISK_RESTORE, kinds.DISK_WIPE, kinds.LOSE_REPLY, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK, RANDOM}
-).union(kinds.WIRE_FAULTS, {kinds.POWER_CUT, kinds.COMMAND, kinds.UPGRADE})
+ONLY_WHEN_NAMED = frozenset(name for name, kind in KINDS.items() if kind.random is None or kind.random.only_named)
 
 #: The kinds that take a node away, with their shapes.
 OUTAGES = ((kinds.KILL, None), (kinds.PARTITION, "one"), (kinds.PAUSE, None))
@@ -50,8 +47,6 @@ PAUSE_LEAD_NS = 200 * MS
 
 #: Retries, because a random shape or target may not fit a small cluster.
 ATTEMPTS_MAX = 50
-
-Options = dict[str, Value]
 
 
 def expand(
@@ -130,13 +125,15 @@ def _draw(on: Sequence[str], spec: FaultSpec, start_ns: int, intensity: float, d
     late_ns = int(draws.random() * 0.3 * (spec.every_ns or 0))
     lasts_ns = max(FOR_NS_MIN, int(spec.for_ns * intensity * draws.uniform(0.5, 1.5)))
     shape, target = _where(kind, draws)
+    how = KINDS[kind].random  # validation rejects a named kind without one
+    options = {} if how is None else how.options(draws, intensity)
     return FaultSpec(
         kind,
         target,
         shape,
         at_ns=(start_ns + late_ns) // MS * MS,
         for_ns=lasts_ns // MS * MS,
-        options=tuple(sorted(_OPTIONS.get(kind, _none)(draws, intensity).items())),
+        options=tuple(sorted(options.items())),
     )
 
 
@@ -147,79 +144,3 @@ def _where(kind: str, draws: random.Random) -> tuple[str | None, str | None]:
         case TargetType.CLIENTS:
             return None, draws.choice(CLIENT_TARGETS)
     return None, draws.choice(tuple(KINDS[kind].targets or TARGETS))
-
-
-def _none(draws: random.Random, intensity: float) -> Options:  # noqa: ARG001
-    return {}
-
-
-def _delay(draws: random.Random, intensity: float) -> Options:
-    low = max(1, int(draws.choice((2, 20, 80)) * intensity))
-    return {"delay": (low, low * draws.choice((1, 3, 5)))}
-
-
-def _throttle(draws: random.Random, intensity: float) -> Options:
-    return {"rate": int(draws.choice((2_000, 20_000, 200_000)) / intensity)}
-
-
-def _largest(draws: random.Random, intensity: float) -> Options:
-    return {"largest": max(64, int(draws.choice((100, 200, 1_400)) / intensity))}
-
-
-def _share(draws: random.Random, intensity: float) -> Options:
-    return {"share": round(min(1.0, draws.choice((0.02, 0.2, 0.6)) * intensity), 3)}
-
-
-def _stagger(draws: random.Random, intensity: float) -> Options:
-    return {"stagger": (0, int(600 * intensity))} if draws.random() < 0.5 else {}
-
-
-def _clock(draws: random.Random, intensity: float) -> Options:
-    match draws.choice(("jump", "strobe", "rate")):
-        case "jump":
-            return {"jump": int(draws.choice((-2_000, 300, 3_000, 60_000)) * intensity) * MS}
-        case "strobe":
-            return {"strobe": int(draws.choice((100, 1_000)) * intensity) * MS}
-    return {"rate": draws.choice((0.5, 0.9, 1.2, 3.0))}
-
-
-def _interval(draws: random.Random, intensity: float) -> Options:
-    return {"interval": (int(300 / intensity), int(1_500 / intensity))} if draws.random() < 0.5 else {}
-
-
-def _change(draws: random.Random, intensity: float) -> Options:  # noqa: ARG001
-    return {"change": draws.choice(("remove", "replace"))}
-
-
-def _bits(draws: random.Random, intensity: float) -> Options:
-    return {"bits": draws.choice((1, max(1, int(8 * intensity))))}
-
-
-def _age(draws: random.Random, intensity: float) -> Options:
-    low = int(draws.choice((300, 1_000, 3_000)) * intensity)
-    return {"age": (low, 2 * low)}
-
-
-def _starve(draws: random.Random, intensity: float) -> Options:
-    return {"cpu": round(min(1.0, draws.choice((0.02, 0.05, 0.2)) / intensity), 3)}
-
-
-_OPTIONS: Mapping[str, Callable[[random.Random, float], Options]] = MappingProxyType(
-    {
-        kinds.DELAY: _delay,
-        kinds.THROTTLE: _throttle,
-        kinds.LARGE_PACKETS: _largest,
-        kinds.DUPLICATE: _share,
-        kinds.REORDER: _share,
-        kinds.LOSS: _share,
-        kinds.CORRUPT: _share,
-        kinds.KILL: _stagger,
-        kinds.CLOCK: _clock,
-        kinds.CLIENT_CLOCK: lambda draws, _: {"jump": draws.choice((-60_000, -5_000, 5_000, 60_000)) * MS},
-        kinds.STARVE: _starve,
-        kinds.DISK_FLIP: _bits,
-        kinds.DISK_RESTORE: _age,
-        kinds.TRANSFER: _interval,
-        kinds.MEMBERSHIP: _change,
-    }
-)

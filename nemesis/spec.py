@@ -443,7 +443,7 @@ def _option_problems(
     if spec.fault == RANDOM and not spec.is_walk:
         for name in spec.named_kinds:
             wanted = needed_by(name, capabilities) if name in KINDS else None
-            drawn = [other for other in KINDS if other not in (RANDOM, kinds.COMMAND, kinds.UPGRADE)]
+            drawn = [other for other, one in KINDS.items() if one.random is not None]
             if name not in drawn:
                 yield Problem("kinds", repr(name), f"some of {_listing(drawn)}")
             elif wanted is not None and wanted not in capabilities:

@@ -10,7 +10,7 @@ from checker.chance_counts import FAILOVER, FULL_CRASH, Count
 from checker.events import Event
 from checker.faults import affected_clients
 from checker.faults.fault_scope import FOREVER, nanoseconds
-from checker.faults.traits import Effect, Topology, traits
+from checker.faults.traits import Exit, Topology, traits
 from checker.intervals import IntervalIndex
 from checker.operations import OPEN, Operation
 from checker.timeline import Timeline
@@ -71,7 +71,7 @@ class Occasions:
             if not fault.took_effect or (in_effect := injected.get(fault.id)) is None:
                 continue
             kind = traits(fault.kind)
-            crashes = kind.effect is Effect.RESTARTS and kind.topology is Topology.DOWN and kind.group != "stops"
+            crashes = kind.exit is Exit.KILLED and kind.topology is Topology.DOWN
             hits_all = len(set(fault.targets) - set(timeline.other_services(fault))) >= servers > 1
             kinds = (fault.kind, FULL_CRASH) if crashes and hits_all else (fault.kind,)
             healed = OPEN if fault.end is None else fault.end

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from checker.faults.traits import TRAITS
+from checker.faults.traits import GROUPS, TRAITS
 from checker.history import History
 from checker.options import OptionsError
 from checker.timeline import Timeline
@@ -29,19 +29,7 @@ COVERAGE_KEYS: Mapping[str, str] = {
     "expiries": "leases that expired",
     "ghosts": "grants that the system revoked because their client was gone",
     "faults": "faults of any kind that verifiably took effect",
-    "partitions": "partitions that verifiably took effect",
-    "kills": "kills that verifiably took effect",
-    "pauses": "pauses that verifiably took effect",
-    "stops": "clean stops and crash loops that verifiably took effect",
-    "links": "delays, resets and other link faults, except partitions, that verifiably took effect",
-    "clocks": "clock faults that verifiably took effect",
-    "starvations": "CPU or memory limits that verifiably took effect",
-    "disks": "disk faults that verifiably took effect",
-    "files": "changes to files on disk that verifiably took effect",
-    "transfers": "leadership transfers that verifiably took effect",
-    "commands": "declared commands that ran",
-    "members": "membership changes that verifiably took effect",
-    "clients": "client faults that verifiably took effect",
+    **{name: group.counted for name, group in GROUPS.items()},
     "nodes_with_clients": "nodes on which at least one client operation completed",
 }
 

@@ -23,14 +23,14 @@ from checker.events import NEMESIS, Event
 from checker.faults.affected_clients import affected_by
 from checker.faults.known_limits import FAILED_DISK, GIVING_UP_S, RESTART_POLICY, UNFIT_NODE
 from checker.faults.rules import Rule
-from checker.faults.traits import Effect, traits
+from checker.faults.traits import Effect, Exit, kinds_with, traits
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Excused, Fault, Finding, Verdict
 
 CLAIM = "crashes"
 EXIT = "exit"
 #: The kinds of fault on which a process may give up.
-FAILING_DISKS = ("disk-full", "disk-error", "disk-stall")
+FAILING_DISKS = kinds_with(Exit.GIVES_UP)
 _RULES = {FAILED_DISK: Rule.FAILING_DISK, UNFIT_NODE: Rule.UNFIT_NODE, RESTART_POLICY: Rule.RESTART_POLICY}
 
 #: No program gives up by these signals. A shell or a container reports one as the exit code 128 + its number.

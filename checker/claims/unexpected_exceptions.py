@@ -37,6 +37,7 @@ from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, Exemptions, doubted
 from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS, FOREVER, nanoseconds
 from checker.faults.recovered_callers import recovered_calls
+from checker.faults.traits import Reach, traits
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_handed_over
@@ -152,7 +153,7 @@ class _Trouble:
                 delay_ns = 0
             else:
                 # A fault on one request starts by waiting for it.
-                since = injected.get(fault.id, start) if fault.kind.startswith("hold-") else start
+                since = injected.get(fault.id, start) if traits(fault.kind).reach is Reach.REQUEST else start
                 delay_ns = FOREVER if impact.closes else impact.lag if impact.lag < FOREVER else impact.end - since
             faults.append((start, delay_ns, impact and impact.clients))
             if impact and impact.clients and (impact.closes or impact.kind in CLOCKS):

@@ -23,6 +23,7 @@ from checker.bounds import DETECTION_NS, SETTLE_NS
 from checker.error_reasons import Reason
 from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import CLOCKS, FOREVER, PEER_OUTAGE, PROBE_NS, Impact, Impacts, by_period, nanoseconds
+from checker.faults.traits import Topology, traits
 from checker.intervals import IntervalIndex, indexed
 from checker.operations import LOST, Operation, refused, wait_end
 from checker.timeline import Timeline
@@ -32,8 +33,6 @@ Span = tuple[int, int]
 #: Where contact was lost. These are the reasons of exemptions, as results list them.
 CUT_OFF, SERVER_OUT, NO_QUORUM = "holder paused or cut off", "holder's server down or isolated", "no leader or quorum"
 
-#: The faults that keep their servers from any part in a grant, without a break until they are healed.
-_UNBROKEN = ("kill", "stop", "upgrade", "power-cut", "pause", "partition")
 #: The outcomes that say nothing about a server, because the caller or the testbed ended the call.
 _NOT_THE_SERVERS = (Reason.STAGED, Reason.CANCELLED, Reason.ABANDONED, Reason.ENDED, Reason.STEPPED_DOWN)
 
@@ -183,7 +182,9 @@ class Contact:
         """Yield the parts of an outage in which one of its servers was the last one seen to lead, and not replaced."""
         deposed = self._impacts.leaders(outage.start, outage.start) if outage.kind == "transfer" else outage.nodes
         terms = (term for leader, term in self._terms.overlapping(outage.start, outage.end) if leader in deposed)
-        replaced = service.grants.since(outage.injected_at + 1, FOREVER) if outage.kind in _UNBROKEN else FOREVER
+        # These keep their servers from any part in a grant, without a break until they are healed.
+        is_unbroken = traits(outage.kind).topology in (Topology.DOWN, Topology.CUT)
+        replaced = service.grants.since(outage.injected_at + 1, FOREVER) if is_unbroken else FOREVER
         return _within(terms, outage.start, min(outage.end, replaced))
 
     def _service(self, node: str | None, needed_ns: int) -> _Service:

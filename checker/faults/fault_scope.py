@@ -248,8 +248,8 @@ def _servers(fault: Fault) -> frozenset[str]:
 def _lag_ns(kind: str, detail: Mapping[str, Any]) -> int:
     if kind in _OF_ONE_MESSAGE:
         return 0
-    if kind in ("delay", "disk-slow"):
-        return min(FOREVER, MESSAGES_PER_CALL * _duration_ns(detail.get("delay", detail.get("slow_ms"))))
+    if (option := traits(kind).lag) is not None:
+        return min(FOREVER, MESSAGES_PER_CALL * _duration_ns(detail.get(option)))
     if kind in CLOCKS:
         step_ns = detail.get("jump", detail.get("strobe"))
         return abs(step_ns) if isinstance(step_ns, int) else FOREVER

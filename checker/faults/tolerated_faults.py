@@ -28,9 +28,6 @@ from checker.operations import LOST, Operation, refused
 from checker.promises import Promises
 from checker.timeline import Timeline
 
-#: The faults that leave a server in its cluster, and that the others can ignore unless it leads.
-_OF_FOLLOWERS = ("delay", "throttle", "starve", "disk-slow", "disk-stall", "client-partition")
-
 
 @dataclass(frozen=True)
 class ToleratedFaults:
@@ -204,7 +201,7 @@ class ToleratedFaults:
         if topology is Topology.DOWN or self.is_slight_shift(fault):
             return True
         if topology is not Topology.CUT:  # no server takes over from a leader that its peers still hear
-            return fault.kind in _OF_FOLLOWERS and self._spares_leaders(fault)
+            return traits(fault.kind).only_slows and self._spares_leaders(fault)
         if any(name.startswith(CLIENT) for link in fault.cuts for name in link):
             return False
         crossing = {link for link in fault.cuts if len(fault.nodes.intersection(link)) == 1}

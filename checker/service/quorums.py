@@ -12,13 +12,13 @@ from functools import cached_property
 
 from checker.faults.exemptions import Exemptions
 from checker.faults.fault_scope import Impact, by_period
-from checker.faults.traits import traits
+from checker.faults.traits import Exit, kinds_with, traits
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex, between
 from checker.promises import Quorum
 
 #: A node that leaves in these ways tells its group, which shrinks at once.
-_GRACEFUL = ("stop", "upgrade")
+_GRACEFUL = kinds_with(Exit.GRACEFUL)
 
 
 class Quorums:

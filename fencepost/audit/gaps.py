@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 import checker
 from checker.claims.catalog import missing
 from checker.claims.coverage import FAULT_KINDS
+from checker.faults.traits import GROUPS
 from checker.history import HistoryError, read_events
 from checker.timeline import Timeline
 from checker.verdict import Verdict
@@ -21,25 +22,8 @@ from fencepost.stored_results import results_of
 from fencepost.suites import lock_test_failures
 from nemesis import kinds
 
-_FAULT_NAMES = {
-    "partitions": "network partitions between servers",
-    "kills": "server kills",
-    "pauses": "server pauses",
-    "stops": "graceful server restarts",
-    "links": "slow or lossy links between servers",
-    "clocks": "server clock faults",
-    "starvations": "resource starvation",
-    "disks": "disk faults",
-    "files": "damaged data files",
-    "transfers": "leadership transfers",
-    "members": "membership changes",
-    "commands": "operators' commands",
-    "clients": "client faults",
-}
-#: The groups of faults that need several servers.
-_OF_CLUSTERS = ("partitions", "links", "transfers", "members")
 #: Kinds that do the same to a client, and differ only in whether they are aimed at it or at its server.
-_ALIKE = ({"lose-reply", "drop-reply"}, {"client-partition", "client-disconnect"})
+_ALIKE = [{name, kind.alike} for name, kind in kinds.KINDS.items() if kind.alike is not None]
 #: The kind of fault behind each row of a test that has only one.
 _KIND_OF_ROW = {
     "reply lost": "drop-reply",
@@ -91,7 +75,7 @@ def _missed_faults(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> l
     faults = {one for scenario in scenarios for one in _faults(scenario)}
     missed = {kind for group, kind in faults if group in injected} - took_effect
     return [
-        *sorted(_FAULT_NAMES.get(group, group) for group in {group for group, _ in faults} - injected),
+        *sorted(GROUPS[group].title for group in {group for group, _ in faults} - injected),
         *(f"the fault {kind}" for kind in sorted(missed)),
     ]
 
@@ -109,7 +93,7 @@ def as_one_list(in_no_run: Sequence[str], scopes: Sequence[Scope]) -> list[str]:
 
 def _is_among(row: str, in_no_run: Sequence[str]) -> bool:
     kind = _KIND_OF_ROW.get(row, row)  # a search lists kinds
-    groups = (_FAULT_NAMES.get(group, group) for group, names in FAULT_KINDS.items() if kind in names)
+    groups = (GROUPS[group].title for group, names in FAULT_KINDS.items() if kind in names)
     return not {f"the fault {kind}", *groups}.isdisjoint(in_no_run)
 
 
@@ -131,7 +115,7 @@ def _faults(scenario: Scenario) -> Iterator[tuple[str, str]]:
     possible = {None, *fault_plan.capabilities(scenario)}
     several = has_cluster(scenario) if scenario.test else scenario.nodes > 1
     for group, names in FAULT_KINDS.items():
-        if group in _OF_CLUSTERS and not several:
+        if GROUPS[group].needs_cluster and not several:
             continue
         for name in names:
             # Any server has a wall clock, even if its lease clock cannot be skewed.

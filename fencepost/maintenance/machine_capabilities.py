@@ -8,7 +8,7 @@ from types import MappingProxyType
 from cluster import places, systems
 from cluster.places.base import Capability, Clock, usable
 from fencepost.scenario import Scenario, fault_plan
-from nemesis.kinds import CLOCK, COMMAND, KINDS, RANDOM, STARVE, UPGRADE, Value, needs
+from nemesis.kinds import CLOCK, KINDS, RANDOM, STARVE, Value, needs
 
 #: The `fencepost doctor` checks that each place, and each capability, requires.
 NEEDED_BY_PLACE: Mapping[str, Collection[str]] = MappingProxyType({"docker": ("docker", "image"), "ssh": ("paramiko",)})
@@ -46,7 +46,9 @@ def unsupported_faults(failed: Collection[str]) -> dict[str, dict[str, str]]:
         able = usable(places.load(place).capabilities, systems.create("lockd"))
         able |= fault_plan.harness_capabilities(place, library=True)
         found[place] = {}
-        for kind in KINDS.keys() - {RANDOM, COMMAND, UPGRADE}:  # the last two need the user's own containers
+        for kind in KINDS.keys() - {RANDOM}:
+            if KINDS[kind].needs in (Capability.RUN_COMMANDS, Capability.REPLACE_IMAGES):
+                continue  # only the user's own containers have commands and a previous image
             for label, options in _VARIANTS.get(kind, {kind: {}}).items():
                 need = needs(kind, options)
                 lacking = _lacks(place, need, failed)

@@ -17,12 +17,11 @@ from nemesis import kinds
 from nemesis.faults.clients import ClientControl, client_name
 from nemesis.faults.requests import ClientDisconnects, MessageFaults
 from nemesis.injector import FaultInjector
+from nemesis.kinds import Proxy
 from nemesis.step_signals import Signals
 
-#: Faults that make libraries retry, which only the recorded traffic shows.
-_CAUSE_RETRIES = {kinds.PAUSE, kinds.LOSE_REPLY}
-#: Faults that look the same through a proxy. A dead server does not: connections are reset rather than refused.
-_UNCHANGED = {*_CAUSE_RETRIES, kinds.CLIENT_PAUSE, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK}
+_CAUSE_RETRIES = set(kinds.with_proxy(Proxy.SHOWS_RETRIES))
+_UNCHANGED = set(kinds.with_proxy(Proxy.SHOWS_RETRIES, Proxy.HARMLESS))
 
 
 def are_needed(scenario: Scenario) -> bool:

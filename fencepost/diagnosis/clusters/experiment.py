@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from checker.faults.traits import Unsynced, traits
 from checker.verdict import Fault
-from nemesis.kinds import KILL, POWER_CUT
-
-_LOSE_UNSYNCED_DATA = (POWER_CUT, "disk-lose-unsynced")
+from nemesis.kinds import KILL
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,5 +23,5 @@ class Experiment:
 
     def needs_unsynced_data(self, faults: Collection[Fault]) -> bool:
         """Return whether the bug needs a power cut among these faults. Only unsynced data tells that from a kill."""
-        loses_data = any(fault.kind in _LOSE_UNSYNCED_DATA for fault in faults)
+        loses_data = any(traits(fault.kind).unsynced is Unsynced.LOST for fault in faults)
         return loses_data and self.covers(faults) and KILL in self.not_with

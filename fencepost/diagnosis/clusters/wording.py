@@ -21,26 +21,6 @@ THE_CLUSTER = "the cluster"
 #: By whether a verb is in the past tense, and whether its subject is plural.
 _TO_BE = {(False, False): "is", (False, True): "are", (True, False): "was", (True, True): "were"}
 _TO_LOSE = {(False, False): "loses", (False, True): "lose", (True, False): "lost", (True, True): "lost"}
-_PARTICIPLES = {
-    "kill": "killed",
-    "pause": "paused",
-    "stop": "stopped",
-    "upgrade": "upgraded",
-    "disconnect": "disconnected",
-    "disk-lose-unsynced": "killed, losing unsynced data",
-}
-_ON_LINKS = {
-    "delay": "delayed",
-    "throttle": "throttled",
-    "stall": "stalled",
-    "reset": "reset",
-    "flapping": "flapping",
-    "large-packets": "dropping large packets",
-    "loss": "dropping packets",
-    "duplicate": "duplicating messages",
-    "reorder": "reordering messages",
-    "corrupt": "corrupting messages",
-}
 #: The options of faults that are their size, by their names in a scenario.
 _SIZES = ("jump", "strobe", "delay", "rate", "share", "largest", "slow_ms", "age_ms", "bits", "cpu", "memory", "port")
 
@@ -77,8 +57,10 @@ def _amount(name: str, value: object) -> str:
 
 def _happening(fault: Fault, cluster: Cluster, *, past: bool) -> str:
     leader = cluster.unchallenged_leader(fault) if past else None
-    if fault.cuts and traits(fault.kind).topology is not Topology.CUT:
-        effect = _ON_LINKS.get(fault.kind, f"hit by the fault {fault.kind}")
+    kind = traits(fault.kind)
+    is_of_links = kind.group == "links"
+    if fault.cuts and kind.topology is not Topology.CUT:
+        effect = kind.participle if is_of_links and kind.participle else f"hit by the fault {fault.kind}"
         return f"links of {listed(map(cluster.named, fault.targets or cluster.nodes))} {_TO_BE[past, True]} {effect}"
     if fault.cuts:
         return _cut(fault, cluster, leader, past=past)
@@ -93,10 +75,10 @@ def _happening(fault: Fault, cluster: Cluster, *, past: bool) -> str:
     details = cluster.timeline.details.get(fault.id, {})
     if details.get("shape") == "exit":
         return f"{who} {verb} exiting normally"
-    if traits(fault.kind).topology is Topology.UNREACHABLE:
+    if kind.topology is Topology.UNREACHABLE:
         return f"{who} {verb} unreachable for clients"
-    if participle := _PARTICIPLES.get(fault.kind.removeprefix("client-")):
-        return f"{who} {verb} {participle}"
+    if kind.participle and not is_of_links:
+        return f"{who} {verb} {kind.participle}"
     if fault.kind == "power-cut":
         moment = f" before `{details['before']}`" if "before" in details else ""
         return f"{who} {_TO_LOSE[past, several]} power{moment}"

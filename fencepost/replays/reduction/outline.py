@@ -15,15 +15,7 @@ from nemesis import kinds
 from nemesis.partition_shapes import isolate
 from nemesis.spec import CLIENT, FaultSpec
 
-#: The next milder fault. If that shows the bug too, what only the harsher one does is innocent.
-WEAKER = {
-    kinds.POWER_CUT: kinds.KILL,
-    kinds.DISK_FULL: kinds.KILL,
-    kinds.DISK_ERROR: kinds.KILL,
-    kinds.CRASH_LOOP: kinds.KILL,
-    kinds.KILL: kinds.PAUSE,
-    kinds.STOP: kinds.PAUSE,
-}
+WEAKER = {name: kind.weaker for name, kind in kinds.KINDS.items() if kind.weaker is not None}
 #: A leader has sent a write to the others this long after its reply, unless it never does.
 RACE_S = 2.0
 #: The calls with which a holder keeps or checks its grant.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from cluster.places.base import Capability
 from fencepost.scenario import story, story_order
 from fencepost.scenario.model import Scenario
 from nemesis import kinds
@@ -14,8 +15,8 @@ from workloads import step_results
 from workloads.spec import LEAD, Step
 from workloads.step_results import ERROR, GRANTED
 
-_DOWN = (kinds.KILL, kinds.STOP, kinds.PAUSE)
-_OF_DISKS = (kinds.DISK_STALL, kinds.DISK_SLOW, kinds.DISK_LOSE_UNSYNCED, *kinds.FAILING_DISKS)
+_DOWN = [name for name, kind in kinds.KINDS.items() if kind.keeps_down]
+_OF_DISKS = [name for name, kind in kinds.KINDS.items() if kind.needs is Capability.BREAK_DISKS]
 
 
 def problems(scenario: Scenario) -> Iterator[Problem]:
