@@ -63,6 +63,10 @@ _ETCD = Release("etcd", "3.5.1"), Release("etcd", "trixie")
 # In 3.5.1, bug 13766 gives the same symptom. The last batch of a compaction must be full, so batches are small.
 _ETCD_COMPACTING = Release("etcd", "bookworm", {"BATCH": "10"}), Release("etcd", "trixie", {"BATCH": "10"})
 _NATS = Release("nats-server", "2.12.1", {"SYNC": "120s"}), Release("nats-server", "2.12.1", {"SYNC": "always"})
+# We know no release with a fix, so the controls are the workarounds.
+_NOMAD = Release("nomad", "1.11.3")
+_NOMAD_EXPIRY = _NOMAD, Release("nomad", "1.11.3", {"AWAIT_EXPIRY": "true"})
+_NOMAD_NODE_ID = _NOMAD, Release("nomad", "1.11.3", {"SYNC_NODE_ID": "true"})
 # Both releases have a bug in snapshots with the same symptom, which the search usually finds first.
 _SAFE_SNAPSHOTS = {"SAFE_SNAPSHOTS": "true"}
 _PYSYNCOBJ = Release("pysyncobj", "0.3.14", _SAFE_SNAPSHOTS), Release("pysyncobj", "0.3.17", _SAFE_SNAPSHOTS)
@@ -78,6 +82,8 @@ BUGS = {
     "etcd-17780": Bug(*_ETCD_COMPACTING, "txn_lock:TxnLock", _DIVERGENCE, after=("command",)),
     "nats-7564": Bug(*_NATS, "bucket_lock:BucketLock", _LOST_GRANT, case="cluster.power-all"),
     "nats-7567": Bug(*_NATS, "bucket_lock:BucketLock", _LOST_GRANT, case="cluster.power-one"),
+    "nomad-late-release": Bug(*_NOMAD_EXPIRY, "nomad_lock:NomadLock", ("mutual-exclusion",), case="at-expiry"),
+    "nomad-node-id": Bug(*_NOMAD_NODE_ID, "nomad_lock:NomadLock", ("crashes", "recovery"), after=("power-cut",)),
     "pysyncobj-202": Bug(
         *_PYSYNCOBJ,
         "table_lock:TableLock",
