@@ -17,6 +17,7 @@ import platform
 import re
 import sys
 from collections.abc import Callable
+from importlib import metadata
 from pathlib import Path
 
 import bench
@@ -25,6 +26,9 @@ HEAD = """# Benchmarks
 
 In a clone, `.venv/bin/python -m bench --page bench/README.md` updates this page; name benchmarks after `bench` to
 update only their sections. Compare figures only within a section: they depend on the machine's load.
+
+Each figure names the version of Fencepost that it was measured on, usually in a build before that version's release.
+Later versions may differ. The rates of `fencepost test` on unseen bugs are in [Figures](../docs/figures.md).
 """
 
 
@@ -50,7 +54,8 @@ class _Tee(io.StringIO):
 def _machine() -> str:
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     load = f"load {os.getloadavg()[0]:.0f} before it"
-    return f"{os.cpu_count()} cores, {memory:.0f} GB, Python {platform.python_version()}, {load}"
+    machine = f"{os.cpu_count()} cores, {memory:.0f} GB, Python {platform.python_version()}, {load}"
+    return f"with {metadata.version('fencepost')} on {machine}"
 
 
 def _section(name: str, main: Callable[[], None]) -> str:
@@ -59,9 +64,7 @@ def _section(name: str, main: Callable[[], None]) -> str:
     machine = _machine()
     with contextlib.redirect_stdout(_Tee()) as said:
         main()
-    return (
-        f"## {name}\n\n{about}\n\n`.venv/bin/python -m bench.{name}`, on {machine}:\n\n```text\n{said.getvalue()}```\n"
-    )
+    return f"## {name}\n\n{about}\n\n`.venv/bin/python -m bench.{name}`, {machine}:\n\n```text\n{said.getvalue()}```\n"
 
 
 def main() -> None:

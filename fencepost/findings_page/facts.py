@@ -74,6 +74,8 @@ class Facts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     findings: dict[str, Entry]
     #: By adapter.
     libraries: dict[str, Library] = {}
+    #: Markdown about the bugs of clusters, whose stories are in `bench/releases` and not in the suite.
+    clusters: str = ""
 
     @property
     def scenarios(self) -> list[str]:

@@ -17,8 +17,7 @@ HEAD = """\
 
 # Findings
 
-What Fencepost found in other projects' locks. [Bugs of released servers](internals/triggers.md) has those of clusters,
-such as a MongoDB secondary that stops replicating.
+What Fencepost found in other projects' lock libraries, and in [clusters](#bugs-of-clusters).
 
 ## Libraries by guarantee
 
@@ -86,6 +85,8 @@ def page(facts: Facts, seen: Mapping[str, RunCounts], tested: Mapping[str, LockT
     for severity, heading in enumerate(SEVERITIES):
         if bugs := [name for name in names if published[name].kind == "bug" and _severity(published[name]) == severity]:
             blocks += [f"## Bugs: {heading}", *(_bug(numbers[name], published[name], seen) for name in bugs)]
+    if facts.clusters:
+        blocks += ["## Bugs of clusters", facts.clusters]
     for kind, (title, columns) in _TABLES.items():
         if rows := [_row(name, published, seen, numbers) for name in names if published[name].kind == kind]:
             blocks += [f"## {title}", _table(columns, rows)]

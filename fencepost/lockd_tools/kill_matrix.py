@@ -363,6 +363,7 @@ def table(found: Sequence[Row], seeds: int) -> str:
     lines += ["", "## Runs needed per scenario", ""]
     lines += [
         "The runs needed to detect the scenario's hardest mutant, which is its `weight` in the suite `nightly`.",
+        "These count only that scenario's runs. A mutant's row also counts those of the other scenarios aimed at it.",
         "",
     ]
     lines += ["| scenario | runs for 95% |", "|---|---|"]
