@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from cluster import own_version, plain_arguments
+from cluster import own_version, plain_arguments, plain_help
 
 
 def _print_version(context: typer.Context, value: bool) -> None:
@@ -37,6 +37,7 @@ class RootGroup(TyperGroup):
         name, command, rest = super().resolve_command(ctx, args)
         if command is not None:
             plain_arguments.bypass_validation(command, ctx)
+            plain_help.describe_parameters(command)
         return name, command, rest
 
     def invoke(self, ctx: Any) -> Any:

@@ -74,7 +74,7 @@ def audit_run(
     """Run a suite against a release artefact and record the result.
 
     The artefact (--subject) replaces the package, program or image of the same name in the scenarios. If no scenario
-    uses it, the audit reports that it is not tied to the runs. On SSH hosts, it must be the file or folder that is
+    uses it, the audit says so and cannot pass. On SSH hosts, it must be the file or folder that is
     installed there. Exit codes are those of `suite`.
     """
     expect_implied_place(place, hosts)

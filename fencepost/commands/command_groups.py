@@ -24,25 +24,25 @@ Test your library:   fencepost new library my-lock && fencepost test my_lock
 SECTIONS = {
     "Test a lock": [
         ("new", "new_and_try", "Write starter files."),
-        ("test", "test", "Test your lock under every fault."),
+        ("test", "test", "Test your lock: each fault once, at the moments that matter."),
         ("try", "new_and_try", "Check your lock without faults."),
-        ("run", "run", "Run one scenario file."),
-        ("fuzz", "fuzz", "Search for bugs with random faults."),
+        ("run", "run", "Run the faults that you wrote into a scenario file."),
+        ("fuzz", "fuzz", "Once `test` passes, search for rare races with random faults."),
         ("validate", "validate", "Validate files and show the faults that they plan."),
         ("scenarios", "scenarios_and_docs", "List, show and copy the shipped scenarios."),
     ],
-    "Investigate a failure": [
-        ("explain", "explain", "Show a failure step by step."),
+    "Investigate a bug": [
+        ("explain", "explain", "Show a bug step by step."),
         ("open", "explain", "Open the HTML report."),
-        ("repro", "run", "Replay a failure."),
-        ("shrink", "shrink", "Minimize a failing scenario."),
+        ("repro", "run", "Replay a bug, or check its fix."),
+        ("shrink", "shrink", "Shrink a failing scenario."),
         ("runs", "run", "List the stored runs, newest first."),
     ],
     "Nightly suites and releases": [
         ("suite", "suite", "Run many scenarios. With --fail-on new, only new bugs fail."),
         ("audit", "audit", "Test a release and keep verifiable evidence."),
         ("diff", "diff_and_gc", "Compare two versions, scenario by scenario."),
-        ("serve", "serve", "Browse runs and findings."),
+        ("serve", "serve", "Browse runs and bugs."),
     ],
     "Check histories and logs": [
         ("check", "histories", "Check a history, a recording or log files."),
@@ -53,9 +53,9 @@ SECTIONS = {
     "Set-up and maintenance": [
         ("docs", "scenarios_and_docs", "Read the manual."),
         ("doctor", "maintenance", "Check this machine."),
-        ("heal", "maintenance", "Undo the faults of a killed run."),
-        ("clean", "maintenance", "Remove the leftovers of all killed runs."),
-        ("gc", "diff_and_gc", "Delete old runs."),
+        ("heal", "maintenance", "Undo the faults of one killed run, and save its logs."),
+        ("clean", "maintenance", "Remove the containers and processes of all killed runs."),
+        ("gc", "diff_and_gc", "Delete the directories of old runs."),
         ("image", "maintenance", "Build the Docker image for nodes."),
     ],
     "Develop lockd": [

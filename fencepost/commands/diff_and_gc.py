@@ -114,12 +114,12 @@ def gc(
     delete: Annotated[bool, typer.Option("--delete", help="Delete the runs instead of only listing them.")] = False,
     folder: StoreOption = Path("store"),
     findings: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="The findings directory. Default: in the store.")
+        Path | None, typer.Option(metavar="DIR", help="Where known bugs are kept. Default: in the store.")
     ] = None,
 ) -> None:
     """Delete old runs, including killed ones, and old suite journals and directories of `try`.
 
-    Findings are always kept, and so is a run with an unexpected violation that no finding has an example of.
+    A suite's known bugs are always kept, and so is a run with an unexpected violation that is none of them.
     """
     try:
         young = timedelta(microseconds=parse_duration_ns(age) / 1000)
@@ -138,7 +138,7 @@ def gc(
             print(escape_controls(str(path)))
         print(f"{amount} would be deleted; --delete deletes them")
     if found.unfiled:
-        print(f"kept {counted(len(found.unfiled), 'old run')} with a violation that no finding has an example of")
+        print(f"kept {counted(len(found.unfiled), 'old run')} with a violation that no suite has filed")
     for run in found.unhealed:
         print(escape_controls(f"kept {folder / run.folder}: a killed run with leftovers; `fencepost heal` it first"))
     raise Finished(Exit.VALID)

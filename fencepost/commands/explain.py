@@ -44,15 +44,15 @@ RunArgument = Annotated[
 @app.command()
 def explain(
     run: RunArgument = None,
-    claim: Annotated[str | None, typer.Option(metavar="NAME", help="Explain a failure of this check.")] = None,
-    number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Explain the N-th failure.")] = 1,
+    claim: Annotated[str | None, typer.Option(metavar="NAME", help="Explain a violation of this check.")] = None,
+    number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Explain the N-th violation.")] = 1,
     store: StoreOption = Path("store"),
     as_json: JsonOption = False,
 ) -> None:
-    """Show a failure step by step.
+    """Show a bug step by step.
 
-    Prints the bug's entry, with its events and log lines. After a test or a suite, the default is its worst
-    bug. RUN may also be a history file. It also lists what faults have exempted.
+    Prints the bug, with its events and log lines. After a test or a suite, the default is its worst
+    bug. RUN may also be a history file. It also lists the run's known limits.
     Exits with 1 if there is a violation, otherwise with 0.
     """
     bug = None
@@ -130,9 +130,7 @@ def _bug_of_suite(suite: last_suite.SuiteRun, claim: str | None, number: int, as
     """Return the `number`-th bug of a suite run, as `_failure` does for a test."""
     bugs = [bug for bug in bug_ids.of_suite(suite) if claim in (None, bug.entry.claim)]
     if not bugs and suite.bugs and claim is None:
-        raise UserError(
-            f"{suite.folder.path}: the suite's findings have been deleted; its report.html still shows them"
-        )
+        raise UserError(f"{suite.folder.path}: the suite's bugs have been deleted; its report.html still shows them")
     if not bugs:
         what = "no bug" if claim is None else f"no bug of {claim}"
         lines = [f"{suite.folder.path}: the suite found {what}", *(f"Undecided: {gap}" for gap in suite.gaps)]

@@ -23,11 +23,12 @@ from fencepost.commands.app import (
     OnHostsOption,
     QuietOption,
     StoreOption,
+    VerboseOption,
     expect_implied_place,
     make_console,
     print_json,
 )
-from fencepost.commands.simulation_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
+from fencepost.commands.simulation_options import EngineOption, engine_named, seconds, with_mutant
 from fencepost.exits import Finished, UserError
 from fencepost.fuzzing import dispatch
 from fencepost.fuzzing.dispatch import Engine, Options, Searched
@@ -48,24 +49,29 @@ FRESH_SEEDS = 10**6
 def fuzz(
     scenarios: Annotated[
         list[Path] | None,
-        typer.Argument(metavar="SCENARIO...", help="Scenario files or adapters. Default: the shipped lockd scenarios."),
+        typer.Argument(metavar="ADAPTER...", help="Adapters or scenario files. Default: the shipped lockd scenarios."),
     ] = None,
     seeds: Annotated[str | None, typer.Option(metavar="A..B", help="The range of seeds, inclusive.")] = None,
     for_: Annotated[
-        str | None, typer.Option("--for", metavar="DURATION", help="Try new seeds for this long, such as 10m.")
+        str | None, typer.Option("--for", metavar="DURATION", help="Search for this long, such as 20m.")
     ] = None,
     seed: Annotated[
         int | None, typer.Option(min=0, max=SEED_MAX, help="With --for, the seed for real servers. Default: a new one.")
     ] = None,
-    jobs: JobsOption = None,
+    jobs: Annotated[
+        int | None,
+        typer.Option(
+            "--jobs", "-j", min=1, metavar="N", help="The clusters or simulations at once. Default: as CPU allows."
+        ),
+    ] = None,
     engine: EngineOption = None,
     guide: Annotated[
         bool | None,
-        typer.Option("--guide/--no-guide", help="In every second run, mutate a run that reached new coverage."),
+        typer.Option("--guide/--no-guide", help="In every second simulated run, vary one that reached new states."),
     ] = None,
     corpus: Annotated[
         Path | None,
-        typer.Option(metavar="DIR", help="Start from the scenarios in this directory, and save the best ones there."),
+        typer.Option(metavar="DIR", help="Simulate from the scenarios in this directory, and save the best there."),
     ] = None,
     keep_going: Annotated[bool, typer.Option("--keep-going", help="Continue after a violation or failure.")] = False,
     mutant: Annotated[
@@ -79,30 +85,28 @@ def fuzz(
     place: ImpliedPlaceOption = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
+    verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Search for violations with many seeds.
+    """Search your lock for rare races, with random faults under load.
 
-    Each scenario gets one of four engines, and an option that its engine does not use gets a warning.
+    Run `fencepost test` first: it tries each fault once, and then ends. Use `fuzz` when that passes and you have time
+    to spend, as in `fencepost fuzz my_lock --for 20m`. It finds bugs that need many tries, or several faults in a row.
 
-    Simulation: each seed runs a variant of a lockd scenario, with random sizes, leases and faults. A violating seed is
-    rerun at once and stored in a run directory, with a YAML file for `repro` and `shrink`. The exit code is that of the
-    worst run, or 3 if no run reached the minimum coverage. Ctrl-C stops the search and reports the violations so far;
-    without any, the verdict is unknown.
+    A cluster, such as your Compose project, keeps running under load while one node fault follows the other. The search
+    stops at the first bug, and shrinks it to a short story that you can replay.
 
-    Library search: first the cases of `test`, and then random sequences of actions and faults. Most are variations
-    of a sequence that reached new lines. A bug is reduced to its fewest actions. --seeds gives 20 sequences per seed.
+    A library on one server gets the cases of `test`, and then random sequences of actions and faults. Most are
+    variations of a sequence that reached new lines.
 
-    Cluster search: clusters, such as a Compose project, keep running under load while one node fault follows the other.
-    A bug is then reduced to a story. There, --seeds gives one period of faults for each seed, and --jobs the clusters.
+    Without an adapter, `fuzz` tests the bundled lockd in a simulation, with random sizes, leases and faults. Only that
+    uses --guide, --corpus and --mutant (`fencepost docs simulation`).
 
-    One run per seed: a library at the place docker or existing gets one sequence or period for each seed.
-
-    With --for, a simulation gives part of its time to short variants whose workload, faults and settings are all
-    random, and every second run mutates an earlier one that reached new coverage in the nodes. With --seeds, this needs
-    --guide or --corpus. Without scenarios or --corpus, a guided search starts from the shipped corpus.
+    Give either --for or --seeds. Each seed is one stretch of faults on a cluster, 20 sequences of a library, or one
+    simulated run. A library scenario with `place: docker` or `place: existing` gets one whole run for each seed. Ctrl-C
+    reports the bugs so far; without any, the verdict is unknown.
     """
-    console = make_console(as_json, quiet=quiet)
+    console = make_console(as_json, quiet=quiet, verbose=verbose)
     options = Options(folder, *_extent(seeds, for_, seed), keep_going, jobs, engine, sequences, as_json)
     expect_implied_place(place, hosts)
     if (compose or hosts) and not scenarios:
@@ -160,9 +164,9 @@ def _announce(groups: Groups, given: Collection[str], console: Console, *, shipp
     """Print each scenario's engine, and warn of the options that it ignores."""
     for engine, group in groups.items():
         names = "the shipped lockd scenarios" if shipped else ", ".join(dict.fromkeys(one.name for one in group))
-        console.print(Text(indented(f"engine      {engine.value}: {names}")), soft_wrap=True)
+        console.print(Text(indented(f"search      {engine.value}: {names}")), soft_wrap=True)
         for option in dispatch.ignored(engine, given):
-            warning = f"warning: {option} has no effect on {names}; the engine `{engine.value}` does not use it"
+            warning = f"warning: {option} has no effect on {names}; its kind of search ({engine.value}) does not use it"
             print(indented(warning), file=sys.stderr)
 
 

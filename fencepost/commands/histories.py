@@ -49,7 +49,7 @@ def check(
     ],
     claims: Annotated[
         list[str] | None,
-        typer.Option(metavar="CLAIM,...", help="The claims to check. Default: those that need only the history."),
+        typer.Option(metavar="CLAIM,...", help="The checks to run. Default: those that need only the history."),
     ] = None,
     clock_error: Annotated[
         str | None,
@@ -73,7 +73,7 @@ def check(
     ] = True,
     report: Annotated[Path | None, typer.Option(metavar="FILE", help="Write an HTML report to this file.")] = None,
     draw: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Write an SVG of each finding's operations to this directory.")
+        Path | None, typer.Option(metavar="DIR", help="Write an SVG of each violation's operations to this directory.")
     ] = None,
     sub_history: Annotated[
         Path | None,
@@ -134,7 +134,7 @@ def check(
     megabytes: Annotated[int, typer.Option(help="With --model: the search's memory limit, in megabytes.")] = 2000,
     engine: Annotated[
         str,
-        typer.Option(metavar="auto|columns|python", help="The engine for long histories. All give the same results."),
+        typer.Option(metavar="auto|columns|python", help="How to check long histories. All give the same results."),
     ] = "auto",
     jobs: Annotated[
         int, typer.Option(metavar="N", help="Processes for many histories or a long one; 0 means one per core.")
@@ -157,7 +157,7 @@ def check(
 
     Several histories are checked in parallel, with one line for each; the exit code is the worst.
 
-    For a run directory, the scenario supplies the claims, clock error and coverage; an interrupted run has no verdict
+    For a run directory, the scenario supplies the checks, clock error and minimums; an interrupted run has no verdict
     unless it shows a violation. Jepsen histories (history.edn, history.txt, the log or the directory), Porcupine
     histories and other JSON are detected, even if compressed. Models: register, cas-register, mutex, owner-mutex,
     leased-mutex, reentrant-mutex, fenced-mutex, reentrant-fenced-mutex, semaphore, read-write-lock, fifo-queue, set,
@@ -321,8 +321,8 @@ def verify(
 ) -> None:
     """Verify a certificate from `check` without trusting the checker.
 
-    Exits with 0 if the certificate proves that the claims hold, 1 if it proves a violation, and 254 if it is rejected.
-    Claims without a proof are listed, and do not change the exit code.
+    Exits with 0 if the certificate proves that the checks pass, 1 if it proves a violation, and 254 if it is rejected.
+    Checks without a proof are listed, and do not change the exit code.
     """
     from fencepost.histories import certificates
 

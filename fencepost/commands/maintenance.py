@@ -81,7 +81,7 @@ def doctor(
     store: StoreOption = Path("store"),
     as_json: JsonOption = False,
 ) -> None:
-    """Show what this machine supports and what is missing, and any secrets in stored runs, findings and audits.
+    """Show what this machine supports and what is missing, and any secrets in stored runs, bugs and audits.
 
     Exits with 255, as a run would, if no node can run at --place or on one of the --hosts. Otherwise exits with 0, even
     if something is missing.

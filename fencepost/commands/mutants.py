@@ -58,7 +58,7 @@ def mutants_run(
     quiet: QuietOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Run a mutant until it violates a claim. Exits with 1 if it is detected, otherwise with 0.
+    """Run a mutant until it fails a check. Exits with 1 if it is detected, otherwise with 0.
 
     In the simulation, this runs variants of the scenarios as `fuzz` does. On real nodes, it runs the scenarios
     unchanged and stores every run.
@@ -117,7 +117,7 @@ def mutants_matrix(
     ] = Path("docs/kill-matrix.md"),
     resume: Annotated[bool, typer.Option("--resume", help="Continue from the JSON data saved beside --out.")] = False,
 ) -> None:
-    """Search for every mutant, and tabulate which claim detects it.
+    """Search for every mutant, and tabulate which check detects it.
 
     The searches are simulated, and the table also shows the seeds and seconds that each needed. It is saved after every
     search, so an interrupted command can be resumed.

@@ -59,7 +59,9 @@ def run(
     nodes: Annotated[int | None, typer.Option(help="Override the scenario's number of nodes.")] = None,
     time_limit: Annotated[
         str | None,
-        typer.Option("--time-limit", metavar="DURATION", help="Override the scenario's time limit, such as 30s."),
+        typer.Option(
+            "--time-limit", "--for", metavar="DURATION", help="Override the scenario's time limit, as in 30s."
+        ),
     ] = None,
     stop_at_first: Annotated[
         bool, typer.Option("--stop-at-first", help="Check during the run, and stop at the first violation.")
@@ -145,11 +147,11 @@ def repro(
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Replay a failure, by its bug ID or from its YAML file.
+    """Replay a bug, by its ID or from its YAML file.
 
-    The exit code is 1 if the bug, or another, shows. It is 0 if the bug's situation occurred often enough without it,
-    and 3 if that situation did not occur. `--bisect` skips a commit that shows only another bug or has no verdict, and
-    stops the bisection rather than test an image of another commit.
+    The exit code is 1 if the bug, or another, shows. It is 0 if the steps and faults happened often enough without it,
+    and 3 if they did not happen. `--bisect` skips a commit that shows only another bug or has no verdict, and stops the
+    bisection rather than test an image of another commit.
 
     If a fix has removed the request that a test case targets, the cases of that call run instead and give the verdict.
     """
@@ -170,7 +172,7 @@ def repro(
     display = terminal.Display(console, verbose, wants_line=not bisect)
     result = run_or_test.replay(plan, folder, entry=entry, times=times, display=display)
     if bisect and result.bug is None and times is None and not result.conclusion:
-        _warn("one run decides each step; if the violation is intermittent, use --times or a finding's repro.yaml")
+        _warn("one run decides each step; if the violation is intermittent, use --times or the bug's repro.yaml")
     _print_result(result, plan, quiet=quiet, as_json=as_json)
     raise Finished(bisecting.exit_code(result) if bisect else result.exit)
 

@@ -24,12 +24,12 @@ def serve(
     host: Annotated[str, typer.Option(metavar="ADDRESS", help="The address to listen on.")] = "127.0.0.1",
     port: Annotated[int, typer.Option(min=0, max=65535, help="The port; 0 picks a free one.")] = 7480,
     findings: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="The findings directory. Default: in the store.")
+        Path | None, typer.Option(metavar="DIR", help="Where known bugs are kept. Default: in the store.")
     ] = None,
-    accepted: Annotated[Path | None, typer.Option(metavar="FILE", help="A YAML file of accepted findings.")] = None,
+    accepted: Annotated[Path | None, typer.Option(metavar="FILE", help="A YAML file of accepted bugs.")] = None,
     folder: StoreOption = Path("store"),
 ) -> None:
-    """Browse runs and findings in a web browser.
+    """Browse runs and bugs in a web browser.
 
     The site is read-only. If --host is not a loopback address, the printed URL contains an access token, which the
     browser remembers.

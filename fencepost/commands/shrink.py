@@ -49,7 +49,7 @@ def shrink(
     ],
     claim: Annotated[
         str | None,
-        typer.Option(metavar="CLAIM", help="The claim that must stay violated. Default: the one that `explain` shows."),
+        typer.Option(metavar="CLAIM", help="The check that must keep failing. Default: the one that `explain` shows."),
     ] = None,
     mutant: Annotated[
         str | None, typer.Option(metavar="NAME", help="Test this mutant, a lockd with a deliberate bug.")
@@ -71,14 +71,14 @@ def shrink(
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
 ) -> None:
-    """Minimize a failing scenario.
+    """Shrink a failing scenario.
 
-    A cluster's bug becomes a short story by role, with only the faults that it needs, and is tried on fresh clusters.
-    Otherwise, this removes and shortens faults, and reduces nodes, clients, keys, operations and time, as long as the
-    same claim stays violated. Writes a scenario for `repro` and two diagrams (Mermaid and SVG). Ctrl-C writes the
+    A cluster's bug becomes a short story, with only the faults that it needs, and is tried on fresh clusters.
+    Otherwise, this removes and shortens faults, and removes nodes, clients, keys, calls and time, as long as the same
+    check fails. Writes a scenario for `repro` and two diagrams (Mermaid and SVG). Ctrl-C writes the
     smallest scenario so far. Exits with 0 if there is a result, and with 2 if there is none.
 
-    A story or a stored run of a cluster is reduced at its own place. Other scenarios are simulated where possible,
+    A story or a stored run of a cluster is shrunk where it ran. Other scenarios are simulated where possible,
     which makes the result deterministic. On real nodes, the result's failure rate is measured.
     """
     if claim is not None and claim not in CLAIMS:

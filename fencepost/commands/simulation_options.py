@@ -16,7 +16,7 @@ from fencepost.worker_pools import Engine
 
 JobsOption = Annotated[
     int | None,
-    typer.Option("--jobs", min=1, metavar="N", help="The number of worker processes. Default: one per core."),
+    typer.Option("--jobs", "-j", min=1, metavar="N", help="The number of worker processes. Default: one per core."),
 ]
 
 EngineOption = Annotated[

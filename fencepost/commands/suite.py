@@ -60,7 +60,7 @@ def suite(
         typer.Option(
             "--for",
             metavar="DURATION",
-            help="Spend this time: on replays of findings, tests, other scenarios, then repeats.",
+            help="Spend this time: on replays of known bugs, tests, other scenarios, then repeats.",
         ),
     ] = None,
     jobs: Annotated[
@@ -86,19 +86,19 @@ def suite(
         typer.Option(
             "--fail-on",
             metavar="any|new|safety",
-            help="Fail on any violation (the default), or only on a new finding or on safety. Combine as new,safety.",
+            help="Fail on any violation (the default), or only on a new bug or on safety. Combine as new,safety.",
         ),
     ] = None,
     on_new: Annotated[
         str | None,
         typer.Option(
-            "--on-new", metavar="CMD", help="Run this command for each new finding, with the finding as JSON on stdin."
+            "--on-new", metavar="CMD", help="Run this command for each new bug, with the bug as JSON on stdin."
         ),
     ] = None,
     findings: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="The findings directory. Default: in the store.")
+        Path | None, typer.Option(metavar="DIR", help="Where known bugs are kept. Default: in the store.")
     ] = None,
-    accepted: Annotated[Path | None, typer.Option(metavar="FILE", help="A YAML file of accepted findings.")] = None,
+    accepted: Annotated[Path | None, typer.Option(metavar="FILE", help="A YAML file of accepted bugs.")] = None,
     junit: Annotated[Path | None, typer.Option(metavar="FILE", help="Write the summary as JUnit XML.")] = None,
     summary: Annotated[Path | None, typer.Option(metavar="FILE", help="Write the summary as JSON.")] = None,
     markdown: Annotated[
@@ -115,15 +115,15 @@ def suite(
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Run many scenarios and report new findings.
+    """Run many scenarios, and report which bugs are new, known or fixed.
 
     A run passes if it meets its scenario's expectation, which may be a violation. The worst run sets the exit code, in
-    this order: a violation (1); a harness failure (255); a bad scenario file (254); no verdict, an interrupted run or a
-    missing expected violation (2); too little coverage (3). If no fault took effect, or a deliberate bug went
+    this order: a violation (1); a failure of Fencepost (255); a bad scenario file (254); no verdict, an interrupted
+    run or a missing expected violation (2); too little tested (3). If no fault took effect, or a deliberate bug went
     undetected, the suite is inconclusive and exits with 2 or worse.
 
-    In JUnit XML, violations, missed expectations and too little coverage are failures of different types. A missing
-    verdict, an interrupted run, a harness failure and a bad file are errors.
+    In JUnit XML, violations, missed expectations and too little testing are failures of different types. A missing
+    verdict, an interrupted run, a failure of Fencepost and a bad file are errors.
     """
     reports = Reports(junit, summary, markdown, metrics, html)
     reports.withdraw()

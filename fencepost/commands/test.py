@@ -124,7 +124,9 @@ def run_test(
 ) -> None:
     """Test a lock by injecting each fault at each of its requests.
 
-    Needs only an adapter. Says whether the lock is safe, and names the request and the line behind each failure.
+    Start here: it needs only an adapter. If a cluster passes, `fencepost fuzz` searches it for rarer races.
+
+    Says whether the lock is safe, and names the request and the line behind each failure.
     On a cluster, in containers (--compose) or on your hosts (--hosts), it also restarts, pauses and partitions nodes.
     """
     for path in filter(None, (junit_file, html_file, markdown_file)):

@@ -19,8 +19,8 @@ def blocks() -> Iterator[str]:
             for name, one in CATALOG.items()
         ),
     )
-    yield "## Coverage counters"
-    yield "A scenario's [`coverage`](scenarios.md#coverage) can set a minimum for each."
+    yield "## Counters"
+    yield "A scenario's [`coverage`](scenarios.md#minimums) can set a minimum for each."
     yield table(
         ("name", "counts", "faults"),
         ((code(name), about, code(*sorted(FAULT_KINDS.get(name, ())))) for name, about in MINIMUM_KEYS.items()),

@@ -6,6 +6,7 @@ import inspect
 from collections.abc import Iterator
 from typing import Any
 
+from cluster import plain_help
 from fencepost.commands import command_groups
 from fencepost.commands.app import EPILOG
 from tools.reference.markdown import code, table
@@ -33,7 +34,8 @@ def _command(name: str, command: Any) -> Iterator[str]:
         # Click keeps the layout of a paragraph that starts with a backspace.
         yield f"```text{paragraph[1:]}\n```" if paragraph.startswith("\b") else paragraph
     yield (command.epilog or "").replace(EPILOG, "")
-    yield table(("argument or option", "meaning"), ((code(_spelling(one)), _meaning(one)) for one in parameters))
+    rows = ((code(_spelling(one)), plain_help.meaning(one, {})) for one in parameters)
+    yield table(("argument or option", "meaning"), rows)
     for child in children:
         if not children[child].hidden:
             yield from _command(f"{name} {child}", children[child])
@@ -41,15 +43,4 @@ def _command(name: str, command: Any) -> Iterator[str]:
 
 def _spelling(parameter: Any) -> str:
     # Markdown dialects disagree on how to escape a bar in code in a table.
-    value: str = (parameter.metavar or parameter.name.upper()).replace("|", "/")
-    if parameter.param_type_name == "argument":
-        return value if parameter.required or value.startswith("[") else f"[{value}]"
-    names = ", ".join([*parameter.opts, *parameter.secondary_opts])
-    return names if parameter.is_flag or parameter.count else f"{names} {value}"
-
-
-def _meaning(parameter: Any) -> str:
-    parts = [parameter.help or ""]
-    if parameter.show_default and not isinstance(parameter.default, bool | None) and parameter.default != "":
-        parts.append(f"Default: `{parameter.default}`.")
-    return " ".join(parts)
+    return plain_help.spelling(parameter).replace("|", "/")
