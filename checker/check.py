@@ -235,7 +235,7 @@ def _with_vacuity_warnings(results: Results, options: Options) -> Results:
 def _wanted(claims: Iterable[str], options: Options) -> list[str]:
     wanted = list(dict.fromkeys(claims))
     if unknown := [claim for claim in wanted if claim not in _CHECKS]:
-        raise OptionsError(f"unknown claim {', '.join(map(repr, unknown))}; expected one of {', '.join(CLAIMS)}")
+        raise OptionsError(f"unknown check {', '.join(map(repr, unknown))}; expected one of {', '.join(CLAIMS)}")
     if (options.coverage or options.plan) and COVERAGE not in wanted:
         wanted.append(COVERAGE)
     return wanted

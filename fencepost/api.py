@@ -95,11 +95,11 @@ class Result:
             ]:
                 yield from (entry.text(width), "")
         if self.results.coverage_short:
-            yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
+            yield from (f"too little was tested: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():
             if claim.verdict is Verdict.UNKNOWN and name != COVERAGE:
                 yield f"{name} is unknown: {claim.findings[0].message if claim.findings else 'evidence is missing'}"
-        yield from (f"caveat: {caveat}" for caveat in self.caveats)
+        yield from (f"note: {caveat}" for caveat in self.caveats)
         yield f"seed {self.seed}; to open the report: {command_hints.command(['open', str(self.folder)])}"
         yield f"again: {command_hints.command(['repro', str(self.folder / 'repro.yaml')])}"
 

@@ -28,7 +28,10 @@ class ChanceTable:
 
     @property
     def rows(self) -> list[list[str]]:
-        rows = [[name, *(_cell(fault, column) for column in self._columns)] for name, fault in self._faults.items()]
+        rows = [
+            [row_label(name), *(_cell(fault, column) for column in self._columns)]
+            for name, fault in self._faults.items()
+        ]
         return rows if self._columns else []
 
     @property
@@ -56,15 +59,21 @@ class ChanceTable:
         holders = {name: fault[ONE_HOLDER] for name, fault in self._faults.items() if ONE_HOLDER in fault.guarantees}
         idle = [name for name, count in holders.items() if not count.calls and name != NO_FAULT]
         if unchallenged := [name for name in idle if name != CLIENT_KILLS]:
-            yield f"No rival asked for a lock that was held across {', '.join(unchallenged)}."
+            yield f"No rival asked for a lock that was held across {', '.join(map(row_label, unchallenged))}."
         if CLIENT_KILLS in idle:
             yield "A lock may end with its killed client, and no rival asked for it while its next holder had it."
         if mostly_blind := {name: count for name, count in holders.items() if _is_mostly_blind(count)}:
             timeout_s = max(count.timeout_s for count in mostly_blind.values())
-            yield f"A session timeout or lease of {timeout_s} s would outlast the {', '.join(mostly_blind)}."
+            faults = ", ".join(map(row_label, mostly_blind))
+            yield f"A session timeout or lease of {timeout_s} s would outlast the {faults}."
         cuts = self._faults.get(PARTITIONS, FaultCounts())
         if LOST_LOCK in cuts.guarantees and not cuts[LOST_LOCK].calls:
             yield "No cut-off holder checked a lock that it had lost."
+
+
+def row_label(name: str) -> str:
+    """Return the label of a row of faults, given the name that audits store. Disconnections are no requests."""
+    return "client connections" if name == "request faults" else name
 
 
 def _is_mostly_blind(count: Count) -> bool:

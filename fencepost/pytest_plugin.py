@@ -133,7 +133,7 @@ def pytest_terminal_summary(terminalreporter: TerminalReporter) -> None:
 
     They are not issued as warnings, which `-W error` would turn into failures.
     """
-    for title, wanted, outcomes in (("caveats", CAVEAT, ["passed"]), ("results", SUMMARY, ["passed", "failed"])):
+    for title, wanted, outcomes in (("notes", CAVEAT, ["passed"]), ("results", SUMMARY, ["passed", "failed"])):
         lines = [
             f"{report.nodeid}: {value}"
             for outcome in outcomes

@@ -408,8 +408,8 @@ _RECORDS = (
         severity=Severity.SAFETY,
         family=Family.INFORMATION,
         rank=UNRANKED,
-        description="The run reached its scenario's coverage minimums.",
-        harm="the run exercised too little",
+        description="The run reached its scenario's minimums.",
+        harm="too little was tested",
     ),
     Claim(
         name="alone",

@@ -191,7 +191,7 @@ class LibraryClients:
             if self._launcher is None:
                 await self._reaper.start()
         except OSError as problem:
-            raise PlaceError(f"the clients' processes could outlive the harness: {problem}") from problem
+            raise PlaceError(f"the clients' processes could outlive Fencepost: {problem}") from problem
         await all_of(self._start(name) for name in servers if name not in self.standby)
 
     async def connect(self, name: str, timeout: float) -> LibraryClient:
@@ -351,7 +351,7 @@ class LibraryClients:
             self._reaper.watch(process)
         except OSError as problem:
             raise PlaceError(
-                f"the clean-up process has exited, so a client could outlive the harness ({problem})"
+                f"the clean-up process has exited, so a client could outlive Fencepost ({problem})"
             ) from problem
 
     def process(self, name: str) -> ClientProcess | None:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from fencepost import vocabulary
 from fencepost.audit.fault_table import COLUMNS, SERVES, Cell, FaultTable, Row
-from fencepost.chance_table import ChanceTable
+from fencepost.chance_table import ChanceTable, row_label
 from fencepost.fault_rows import CLOCKS, NO_FAULT, POWER, ROWS
 from fencepost.locktest.results.result import State
 
@@ -20,7 +20,7 @@ _NOTES = {
     "*": "* beside other kinds of fault, any of which may be the cause",
     "(": "in parentheses: how many hit the leader",
     ", ": "seconds: the longest time without a successful call",
-    "not exercised": "not exercised: no call after the fault had a chance to violate this",
+    "not tested": "not tested: no call after the fault had a chance to violate this",
     "known limit": "known limit: the lock does not promise this",
 }
 
@@ -82,7 +82,7 @@ class Overview:
 
     def _words(self, name: str) -> Iterator[Word]:
         row = self.table.rows[name]
-        yield Word(name)
+        yield Word(row_label(name))
         if not (row.times or row.cells):
             yield Word("not run", "unknown")
             yield from (Word() for _ in self._columns)
@@ -102,7 +102,7 @@ def _result(row: Row, column: str) -> Word:
     if (cell := row.cells.get(column)) is None:
         return Word("not checked")
     if cell.state is State.NOT_EXERCISED:
-        return Word(str(cell.state), "unknown")
+        return Word("not tested", "unknown")
     text = vocabulary.state(cell.state) + "*" * cell.shared
     if column == SERVES and cell.state is State.HELD and row.outage_s:
         text += f", {row.outage_s:.1f} s"

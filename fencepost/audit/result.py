@@ -155,8 +155,8 @@ class Result:
             outcome += f" ({extent}: {'; '.join([test.news, *test.caveats])})"
         tied = sum(run.tied for run in self._real)
         if not tied:
-            return f"{subject} is not tied to the runs; the code that ran {outcome}"
-        return f"{subject} {outcome}" + ("" if self.tied else f"; it is tied to only {tied} of {len(self._real)} runs")
+            return f"no run used {subject}; the code that ran {outcome}"
+        return f"{subject} {outcome}" + ("" if self.tied else f"; only {tied} of {len(self._real)} runs used it")
 
     def _outcome(self, regression: str | None) -> str:
         """Return the reason for `value`, apart from runs that are not tied. It has no verdict word of its own."""
@@ -179,7 +179,7 @@ class Result:
         """Yield each reason why runs that all pass would not answer whether the subject may ship."""
         unchallenged = [] if self.table is None else self.table.unchallenged()
         if missing := [name for name in self.basics_not_run if name not in unchallenged]:
-            yield f"basic faults were not exercised ({', '.join(missing)})"
+            yield f"required faults were not tested ({', '.join(missing)})"
         if unchallenged:
             yield f"a second holder had no chance to show across {', '.join(unchallenged)}"
         if self.shortfalls:

@@ -95,7 +95,7 @@ class Scope:
         if self.unsupported:
             yield f"{self.name}: the machine could not inject: {', '.join(self.unsupported)}"
         if self.unexercised:
-            yield f"{self.name}: no case was exercised for: {', '.join(self.unexercised)}"
+            yield f"{self.name}: no case ran for: {', '.join(self.unexercised)}"
 
     def to_dict(self) -> dict[str, Any]:
         return {

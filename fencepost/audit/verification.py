@@ -200,7 +200,7 @@ def _derive_legacy(
         found.problems.append(f"{audit_folder.STATEMENT}: its list of runs is missing")
     found.facts += [("not tested", ", ".join(stated.untested))] if stated.untested else []
     result = _legacy_result(stated, runs, entries, found)
-    found.facts.append(("result", f"{result}: in this older format, the release is not tied to the runs"))
+    found.facts.append(("result", f"{result}: in this older format, nothing shows that the runs used the release"))
     return result
 
 
@@ -257,7 +257,7 @@ def _add_caveats(result: Result, found: Verification) -> None:
     for run in result.runs:
         # A test is not judged again as a whole, so its caveats are the stored ones.
         stored = run.scope and run.entry.folder and caveats(document(RunFolder(run.entry.folder).results))
-        lines = (("caveat", f"{run.entry.name}: {line}") for line in stored or run.entry.caveats)
+        lines = (("note", f"{run.entry.name}: {line}") for line in stored or run.entry.caveats)
         found.facts += [line for line in lines if line not in found.facts]
 
 
@@ -283,7 +283,7 @@ def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[s
         if entry.status is not Status.PASSED and run.expected:
             found.facts.append(("note", f"{run.scenario} is {entry.status} under the current rules: {entry.message}"))
         elif entry.planted:
-            found.facts.append(("note", f"{run.scenario} expects a violation, of a planted or an open bug"))
+            found.facts.append(("note", f"{run.scenario} expects a violation, of a deliberate or an open bug"))
     if any(entries[run.folder].status is Status.VIOLATION or run.violated for run in runs):
         return FAILED
     complete = runs and all(run.expected for run in runs)

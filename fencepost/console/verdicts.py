@@ -140,7 +140,7 @@ def _table(results: Results, names: Sequence[str]) -> Iterator[str]:
 
 def _coverage(results: Results, names: Sequence[str], minimums: Mapping[str, int]) -> Iterator[str]:
     if names:
-        yield row("coverage", ", ".join(_covered(results, name, minimums.get(name)) for name in names))
+        yield row("counts", ", ".join(_covered(results, name, minimums.get(name)) for name in names))
 
 
 def _below_floor(results: Results) -> Iterator[str]:
@@ -218,7 +218,7 @@ def _ended_early(results: Results) -> bool:
 def _shortfall(results: Results) -> str:
     findings = results.claims[COVERAGE].findings if results.coverage_short else ()
     is_story = any(finding.data.get("demand") == story.DEMAND for finding in findings)
-    return "the story did not happen" if is_story else "coverage is too low"
+    return "the story did not happen" if is_story else "too little was tested"
 
 
 def verdict_line(results: Results, extent: str = "") -> str:

@@ -68,10 +68,10 @@ class Accepted:
 
 def load(path: Path) -> Mapping[str, Accepted]:
     """Read a file of accepted findings, and return its entries by signature. Raises ScenarioError."""
-    root = open_yaml(path, "a list of accepted findings")
+    root = open_yaml(path, "a list of accepted bugs")
     try:
         fields = root.fields(("accepted",))
-        found: tuple[Accepted, ...] = fields.need("accepted", _all, (), "a list of findings")
+        found: tuple[Accepted, ...] = fields.need("accepted", _all, (), "a list of bugs")
     except InvalidValueError as wrong:
         raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
     root.document.finish()
@@ -195,7 +195,7 @@ def _all(item: Item) -> tuple[Accepted, ...]:
 def _accepted(item: Item) -> Accepted:
     fields = item.fields(FIELDS)
     return Accepted(
-        fields.need("signature", lambda one: one.text("a finding's signature"), "", "the signature of a finding"),
+        fields.need("signature", lambda one: one.text("a bug ID"), "", "a bug ID"),
         fields.need("reason", lambda one: one.text("why it is accepted"), "", "why it is accepted"),
         fields.get("until", _until, None),
     )

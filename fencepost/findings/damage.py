@@ -13,7 +13,7 @@ from fencepost.findings.example import ORIGIN
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
 
-REMEDY = "restore the file, or delete the finding's directory"
+REMEDY = "restore the file, or delete the bug's directory"
 _ID = re.compile(r"f[0-9a-f]{7}")
 
 

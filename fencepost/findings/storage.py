@@ -81,7 +81,7 @@ class Update:
         try:
             yield
         except OSError as problem:
-            self.problem = f"findings cannot be saved in {folder}: {problem.strerror or problem}"
+            self.problem = f"bugs cannot be saved in {folder}: {problem.strerror or problem}"
 
 
 class DamagedError(Exception):

@@ -100,7 +100,7 @@ def _unproved(history: Path, certificate: Certificate) -> dict[str, str]:
             stored.violated,
         )
     unmentioned = (claim for claim in claims if claim not in certificate.unproved)
-    reasons = certificate.unproved | dict.fromkeys(unmentioned, "the certificate does not mention this claim")
+    reasons = certificate.unproved | dict.fromkeys(unmentioned, "the certificate does not mention this check")
     return {
         claim: f"{why}; the run's own verdict is INVALID" if claim in violated else why
         for claim, why in reasons.items()

@@ -119,7 +119,7 @@ def _beside_the_model(stored: checker.Results | None, results: checker.Results) 
     """Yield a warning if a search against a model has another verdict than the run, which has its own claims."""
     if stored is not None and stored.verdict is not results.verdict:
         violated = f" (violated: {', '.join(stored.violated)})" if stored.violated else ""
-        yield f"the run's stored verdict is {stored.verdict}{violated}; to check the run's own claims, omit --model"
+        yield f"the run's stored verdict is {stored.verdict}{violated}; for the run's own checks, omit --model"
 
 
 def _needs_other_engine(request: Request, events_wanted: bool) -> bool:

@@ -262,7 +262,7 @@ class AdapterChecks:
             yield CheckResult(what, f"acquires it {time.monotonic() - released_at:.2f} s later")
             await self._release(1, key, second)
         elif second.error == GAVE_UP and not self._timely:
-            yield CheckResult(what, "has already given up; `timely` is not promised")
+            return  # an acquire that need not wait leaves no waiter to check
         elif second.error == GAVE_UP and left and self._ignores_wait:  # already reported, and nothing is stuck
             yield CheckResult(what, "was not checked, because the waiter had already given up", CheckStatus.NOTE)
         else:

@@ -65,7 +65,7 @@ class BugStories:
             self._stories[failure.id] = None
             if finding is None or interrupts.first or time.monotonic() >= until:
                 continue
-            say(f"reducing {failure.kind} ({failure.id}) to a short story, on fresh clusters; Ctrl-C skips this")
+            say(f"shrinking {failure.kind} ({failure.id}) to a short story, on fresh clusters; Ctrl-C skips this")
             name = f"story.{failure.id}"
             base = dataclasses.replace(run.scenario, name=name)
             failed = FailedDrafts(self.findings.get(str(failure.id)))

@@ -36,7 +36,7 @@ class Display:
             return
         if replay.times is None:
             enough = min(max(replay.needed, replay.situations), RUNS_MAX)
-            self.say(f"Replaying {scenario.name} until its bug shows, or for {counted(enough, 'clean run')}")
+            self.say(f"Replaying {scenario.name} until its bug shows, or for {counted(enough, 'passing run')}")
         else:
             self.say(f"Replaying {scenario.name}: {counted(replay.times, 'run')}")
 
@@ -82,7 +82,7 @@ class Count(Display):
     name: str = ""
 
     def begin(self, scenario: Scenario, replay: Replay) -> None:
-        goal = f"until it shows, or for {counted(min(replay.needed, RUNS_MAX), 'clean run')}"
+        goal = f"until it shows, or for {counted(min(replay.needed, RUNS_MAX), 'passing run')}"
         self.say(goal if replay.times is None else f"for {counted(replay.times, 'run')}, to see how often it shows")
 
     def next_run(self, scenario: Scenario, replay: Replay) -> Console:

@@ -66,7 +66,7 @@ def judge(outcome: Outcome, bug: Reproduces) -> Trial:
     if outcome.enough is not None:
         return Trial(outcome, Shown.NO_VERDICT, reason="the run stopped at a violation that later events exempted")
     if outcome.exit is Exit.UNKNOWN:
-        return Trial(outcome, Shown.NO_VERDICT, reason=_doubt(results, *results.claims) or "no check was exercised")
+        return Trial(outcome, Shown.NO_VERDICT, reason=_doubt(results, *results.claims) or "every check was skipped")
     if reason := _what_is_missing(results, bug):
         return Trial(outcome, Shown.DID_NOT_HAPPEN, reason=reason)
     return Trial(outcome, Shown.NOTHING)
@@ -120,7 +120,7 @@ def _is_same(bug: Reproduces, violated: list[str], entries: list[BugEntry]) -> b
 def _what_is_missing(results: Results, bug: Reproduces) -> str:
     """Return why the run could not have shown the bug; empty if it could."""
     if results.coverage_short:
-        return _doubt(results, COVERAGE) or "the run's coverage is too low"
+        return _doubt(results, COVERAGE) or "too little was tested"
     for check in bug.checks:
         result = results.claims.get(check)
         if result is None and check == node_exits.CLAIM:  # always checked, but listed only after an exit

@@ -70,7 +70,7 @@ def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> li
         _line(f"{client}->>{node}", f"{_time(invoke)} {_words(invoke)}"),
         _line(f"{node}{'--x' if end.type == 'info' else '-->>'}{client}", f"{_time(end)} {answer}"),
     ]
-    return [*lines, _line(f"Note over {client}", "part of the finding")] if marked else lines
+    return [*lines, _line(f"Note over {client}", "part of the violation")] if marked else lines
 
 
 def _notes(timeline: Timeline) -> dict[int, tuple[str, str]]:

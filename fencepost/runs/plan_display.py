@@ -7,6 +7,7 @@ from rich.text import Text
 
 from cluster.plurals import counted
 from cluster.quantities import format_duration
+from cluster.systems import GENERIC
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import analysis
 from fencepost.scenario import Scenario, adapters, fault_plan, story, story_order
@@ -24,13 +25,15 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
     load = f"up to {workload.rate:g}/s"
     if workload.steps is not None:
         load = f"{counted(len(workload.steps), 'step')}, lease {workload.lease_ms / 1000:g}s"
+    system = "your service" if scenario.system == GENERIC else scenario.system
+    ends_with_its_steps = workload.steps is not None and scenario.time_limit_ns == story.time_limit_ns(scenario)
     lines = [
         ("seed", str(scenario.seed)),
         ("scenario", scenario.name),
         *([] if scenario.library is None else [("library", adapters.describe(scenario))]),
-        ("system", f"{counted(scenario.nodes, 'node')} of {scenario.system}{mutant} at {scenario.place}"),
+        ("system", f"{counted(scenario.nodes, 'node')} of {system}{mutant}, place: {scenario.place}"),
         ("workload", f"{workload.kind}: {size}, {load}"),
-        ("time limit", format_duration(scenario.time_limit_ns)),
+        *([] if ends_with_its_steps else [("time limit", format_duration(scenario.time_limit_ns))]),
         ("checks", ", ".join(scenario.checks)),
         *(("adjusted" if scenario.deployment else "shortened", change) for change in scenario.adjusted),
     ]

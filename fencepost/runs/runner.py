@@ -500,7 +500,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, how: _How)
     breaches = () if run is None else (*run.service.contract.breaches(), *run.service.notices)
     if failure is not None:
         failure = redact(failure)
-        logger.error("the harness failed: %s", failure)
+        logger.error("Fencepost failed: %s", failure)
     for breach in breaches:
         logger.warning("%s", breach)
     return _End(failure, interrupts.first, interrupts.hurried, resolved, interrupts.enough, version, breaches)

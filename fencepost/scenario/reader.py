@@ -516,8 +516,8 @@ def _expectation(item: Item) -> Expectation:
             return Expectation(excused=fields.get("excused", _claims, NO_CLAIMS))
         if "excused" in fields:
             raise InvalidValueError("both invalid and excused", "one of them")
-        return Expectation(fields.need("invalid", _claims, NO_CLAIMS, "a list of claims"))
-    remedy = "valid, {invalid: [claims]} or {excused: [claims]}"
+        return Expectation(fields.need("invalid", _claims, NO_CLAIMS, "a list of checks"))
+    remedy = "valid, {invalid: [checks]} or {excused: [checks]}"
     if item.text(remedy) != "valid":
         raise InvalidValueError(item.found(), remedy)
     return Expectation()
@@ -525,12 +525,12 @@ def _expectation(item: Item) -> Expectation:
 
 def _claims(item: Item) -> tuple[str, ...]:
     """Read a non-empty list of distinct claims."""
-    claims = item.each("claims", one_of(CLAIMS))
+    claims = item.each("checks", one_of(CLAIMS))
     if item.is_empty():
-        raise InvalidValueError(item.found(), "at least one claim")
+        raise InvalidValueError(item.found(), "at least one check")
     for claim in CLAIMS:
         if claims.count(claim) > 1:
-            raise InvalidValueError(f"{claim} twice", "each claim once")
+            raise InvalidValueError(f"{claim} twice", "each check once")
     return claims
 
 

@@ -66,7 +66,7 @@ def briefs(acceptances: Sequence[Acceptance]) -> Iterator[tuple[str, str]]:
     unused = {
         Condition.FIXED: "the bug is fixed, so remove the entry",
         Condition.NOT_SHOWN: "the bug did not show",
-        Condition.UNKNOWN: "no finding has that ID",
+        Condition.UNKNOWN: "no bug has that ID",
     }
     for condition, why in unused.items():
         if names := [acceptance.entry.signature for acceptance in acceptances if acceptance.condition is condition]:

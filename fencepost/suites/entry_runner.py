@@ -100,7 +100,7 @@ def run_entry(
         return ended(Status.HARNESS, str(problem)), False
     except Exception as problem:
         # A harness failure in one run must not lose the results of the others.
-        logger.exception("the harness failed while running %s", file)
+        logger.exception("Fencepost failed while running %s", file)
         return ended(Status.HARNESS, f"{type(problem).__name__}: {problem}"), False
     entry = entry_of(file, outcome, time.monotonic() - began)
     if one.server_version is not None:

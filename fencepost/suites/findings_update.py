@@ -117,7 +117,7 @@ class SuiteFindings:
             if finding in self.fixed:
                 yield "Fixed", "; ".join(filter(None, (brief(finding), escape_controls(finding.proof))))
             elif finding.state is State.WITHDRAWN:
-                retire = "To retire the finding, delete its directory"
+                retire = "To retire the bug, delete its directory"
                 yield "No longer checked", f"{brief(finding)}; {self._doubt(finding)}. {retire}"
             elif finding.id not in whole and (label := labels.get(self.state(finding))):
                 nights = sum(night.seen > 0 for night in finding.nights)

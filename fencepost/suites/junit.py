@@ -77,7 +77,7 @@ def _case(suite: str, entry: Entry, leads: Sequence[Lead]) -> TestCase:
         report = f"report {folder.report}\n" if folder.report.exists() else ""
         case.system_out = xml_safe(f"seed {seed}\n{report}again {again}")
     if caveats := caveats_of(entry):
-        case.system_err = xml_safe("\n".join(f"caveat: {caveat}" for caveat in caveats))
+        case.system_err = xml_safe("\n".join(f"note: {caveat}" for caveat in caveats))
     return case
 
 

@@ -52,7 +52,7 @@ def _lines(summary: Summary, found: SuiteFindings) -> Iterator[str]:
         symbol = _SYMBOLS.get(entry.status, "⚠️")
         yield f"| {escaped(entry.title)} | {symbol} {entry.status} | {entry.seconds:.0f} | {escaped(first)} |"
     if caveats := _caveats(summary):
-        yield from ("", "### Caveats", "", *caveats)
+        yield from ("", "### Notes", "", *caveats)
 
 
 def _caveats(summary: Summary) -> list[str]:
@@ -68,7 +68,7 @@ def _caveats(summary: Summary) -> list[str]:
         text = textwrap.shorten(f"{name}: {caveat}", CAVEAT_CHARACTERS_MAX, placeholder=" ...")
         lines.append(f"- {escaped(text)}" + (f" (and {len(others)} like it)" if others else ""))
     if rest := groups[CAVEATS_MAX:]:
-        lines.append(f"- and {counted(len(rest), 'more caveat')}, in the runs' reports")
+        lines.append(f"- and {counted(len(rest), 'more note')}, in the runs' reports")
     return lines
 
 
@@ -76,4 +76,4 @@ def _rank(caveat: str) -> int:
     """Rank what bears on exclusion first, then what was not tested, and last what is normal under faults."""
     if "does not promise" in caveat or caveat.startswith(tuple(f"{claim}:" for claim in EXCLUSION)):
         return 0
-    return 2 if " raised " in caveat or " known limit in " in caveat else 1
+    return 2 if " raised " in caveat or " known limit applied " in caveat else 1

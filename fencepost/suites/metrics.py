@@ -19,7 +19,7 @@ def page(summary: Summary, found: SuiteFindings) -> str:
     for status in Status:
         runs.labels(summary.name, str(status)).set(summary.count(status))
     states = Counter(map(found.state, found.known))
-    findings = Gauge("fencepost_findings", "Findings by state.", ["suite", "state"], registry=registry)
+    findings = Gauge("fencepost_findings", "Bugs by state.", ["suite", "state"], registry=registry)
     for state in State:
         findings.labels(summary.name, str(state)).set(states[state])
     seconds = Gauge("fencepost_suite_seconds", "Total duration of the runs.", ["suite"], registry=registry)

@@ -88,7 +88,7 @@ class RunStories:
         if self.interrupted or time.monotonic() >= until:
             return None
         signature = bug.violation.signature
-        self.say(f"reducing {signature.id} to a short story, on fresh clusters")
+        self.say(f"shrinking {signature.id} to a short story, on fresh clusters")
         base = replace(bug.scenario, name=f"story.{signature.id}")
         until = min(until, time.monotonic() + stored.BUDGET_S)
         violation = finding_of(bug.violation.evidence, signature.claim)

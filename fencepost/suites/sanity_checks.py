@@ -33,4 +33,4 @@ def problems(entries: Sequence[Entry]) -> Iterator[str]:
         yield f"no fault took effect in {counted(len(planned), 'run')} with planned faults"
     missed = sorted({entry.name for entry in entries if entry.planted and entry.status is Status.UNMET})
     if missed:
-        yield f"a planted bug was not found: {', '.join(missed)}"
+        yield f"a deliberate bug was not found: {', '.join(missed)}"

@@ -26,7 +26,7 @@ _GAPS = {
     Status.HARNESS: "failed in Fencepost",
     Status.NOT_RUN: "did not take place",
     Status.UNKNOWN: "had no verdict",
-    Status.COVERAGE: "exercised too little",
+    Status.COVERAGE: "tested too little",
     Status.UNMET: "missed an expected violation",
 }
 

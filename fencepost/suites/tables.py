@@ -66,7 +66,7 @@ def _chance_lines(summary: Summary) -> list[str]:
 def _next_night(summary: Summary) -> Iterator[tuple[str, str]]:
     """Yield a label and a line if the time was too short for a test; see `case_ledger`."""
     if left_out := _case_counts(summary)[1]:
-        yield "Not run", f"{counted(left_out, 'case')}; the next run with these findings starts there"
+        yield "Not run", f"{counted(left_out, 'case')}; the next suite run starts there"
 
 
 def _case_counts(summary: Summary) -> tuple[int, int]:
@@ -155,7 +155,7 @@ def _caveats(entry: Entry) -> list[str]:
         found = caveats_of(entry)
     lines = [escape_controls(caveat) for caveat in found if caveat not in entry.message]
     more = len(lines) - CAVEATS_MAX
-    return lines if more <= 1 else [*lines[:CAVEATS_MAX], f"and {more} more caveats in the run's report"]
+    return lines if more <= 1 else [*lines[:CAVEATS_MAX], f"and {more} more notes in the run's report"]
 
 
 def _shortened(message: str) -> str:

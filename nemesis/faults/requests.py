@@ -130,7 +130,7 @@ class ClientDisconnects(_ProxyFaults):
     async def prepare(self, planned: PlannedFault) -> Fault:
         fault = await super().prepare(planned)
         if not any(self._proxies[client].used for client in fault.targets):
-            raise Skipped(f"{', '.join(fault.targets)} never connected to the server address that the harness provided")
+            raise Skipped(f"{', '.join(fault.targets)} never connected to the server address that Fencepost provided")
         if PEERS in self._noting_peers(fault).detail:
             raise Skipped(f"the clients connect to one another, and no proxy can cut that; use {CLIENT_PAUSE}")
         return replace(fault, detail={"mode": planned.spec.given()["mode"]})

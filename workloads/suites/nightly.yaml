@@ -1,7 +1,7 @@
 suite: nightly
 description: >-
   Every lockd scenario once, then again with fresh seeds until the time is up (--for), favouring those that take longest
-  to find a bug; and a planted bug that must be found.
+  to find a bug; and a deliberate bug that must be found.
 # The weights are those at the end of bench/kill-matrix.md.
 scenarios:
   - {scenario: mutex-kills, weight: 2}

@@ -1,5 +1,5 @@
 suite: smoke
-description: In under three minutes, kills, partitions and pauses, and a planted bug that must be found.
+description: In under three minutes, kills, partitions and pauses, and a deliberate bug that must be found.
 scenarios:
   - mutex-kills
   - mutex-partitions

@@ -218,7 +218,7 @@ class SshPlace(LinkDelegation):
             problems += preflight.unmet_requirements(node.remote.host, node.look, root=bool(self._equipment & FOR_ROOT))
             if Capability.CUT_LINKS in self._equipment and self._hosts[name].node_address in ours:
                 problems.append(
-                    f"{node.remote.host} is this machine: partitions would also cut off the harness; use another host"
+                    f"{node.remote.host} is this machine: partitions would also cut off Fencepost; use another host"
                 )
         problems += self._without_program()
         if problems:

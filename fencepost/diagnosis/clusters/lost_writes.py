@@ -129,7 +129,21 @@ def lost(incident: Incident, write: Operation) -> Diagnosis:
     assert incident.wrong is not None
     calls = write.index, incident.wrong.index
     ending = _contradiction(incident, write, incident.wrong)
-    return Diagnosis(f"lost {_noun(write)}", f"{summary} {ending}", origin=write.index, calls=calls)
+    heading = "two holders" if _granted_again_by_former_leader(incident, write, incident.wrong) else ""
+    return Diagnosis(f"lost {_noun(write)}", f"{summary} {ending}", origin=write.index, calls=calls, heading=heading)
+
+
+def _granted_again_by_former_leader(incident: Incident, write: Operation, wrong: Operation) -> bool:
+    """Return whether a deposed leader's client got a held lock, while the node that had granted it met no fault.
+
+    The deposed leader may never have heard of the first grant, so nothing shows that the cluster lost that.
+    """
+    cluster = incident.cluster
+    node = cluster.server(write)
+    if node is None or not (incident.was_held and is_grant(wrong)):
+        return False
+    former = {leader.node for leader in cluster.timeline.leaders if leader.index < write.index} - {node}
+    return cluster.contact(wrong) in former and not any(cluster.takes_out(fault, node) for fault in incident.faults)
 
 
 def _contradiction(incident: Incident, write: Operation, wrong: Operation) -> str:

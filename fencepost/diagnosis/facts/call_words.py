@@ -54,11 +54,8 @@ def _is_death(call: Operation) -> bool:
 
 
 def _ignores_lease(cluster: Cluster) -> bool:
-    """Return whether the lock's lifetime is known not to be the lease that a call asks for."""
-    promises = cluster.promises
-    if promises is None:
-        return False
-    return promises.lease == "never" or (promises.lease == "session" and promises.session_timeout_s is not None)
+    """Return whether the lock does not end after the lease that a call asks for."""
+    return cluster.promises is not None and cluster.promises.lease in ("never", "session")
 
 
 def _options(call: Operation, cluster: Cluster) -> Iterator[str]:

@@ -100,6 +100,6 @@ class Gaps:
         """Yield the summary for a terminal."""
         yield from (indented(f"not tested  {cause}") for cause in self.below_floor())
         kinds = list(self.caveats().items())
-        yield from (indented(f"caveat      in {counted(runs, 'run')}: {line}") for line, runs in kinds[:PRINTED_MAX])
+        yield from (indented(f"note        in {counted(runs, 'run')}: {line}") for line, runs in kinds[:PRINTED_MAX])
         if len(kinds) > PRINTED_MAX:
-            yield f"caveat      and {len(kinds) - PRINTED_MAX} more; --json lists them all"
+            yield f"note        and {len(kinds) - PRINTED_MAX} more; --json lists them all"

@@ -37,7 +37,7 @@ def report(estimate_s: float, *, measured: bool) -> str:
     """Report that a verdict takes `estimate_s`. Return the advice to print, unless a listener gives its own."""
     needs_s = estimate_s * (MARGIN if measured else UNMEASURED_MARGIN)
     if (listener := _listener.get(None)) is None:
-        return f"; use --for {minutes(needs_s)}m"
+        return f"; a cautious first estimate is --for {minutes(needs_s)}m"
     listener(needs_s)
     return ""
 

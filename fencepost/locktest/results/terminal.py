@@ -82,7 +82,7 @@ def details(result: LockTestResult, *, verbose: bool = False, with_bugs: bool = 
 def _verdict(result: LockTestResult) -> Iterator[str]:
     """Yield the last line, after whatever neither it nor a heading above has room for."""
     if caveats := [one for one in result.weaknesses(brief=True) if not one.startswith(_UNDER_HEADINGS)]:
-        yield from wrapped("Caveat: ", "; ".join(caveats))
+        yield from wrapped("Note: ", "; ".join(caveats))
     last = last_line(result)
     for label, text in (("Worst:  ", _news(result)), ("Counts: ", result.tally)):
         if text not in last:
@@ -116,7 +116,7 @@ def _caveats(result: LockTestResult) -> Iterator[str]:
     if grave and not any(failure.safety for failure in result.failures):
         yield f"known limit: {harm_of(min(grave, key=worst_first))}"
     if caveats := len(list(result.weaknesses(brief=True))):
-        yield f"{counted(caveats, 'caveat')} above"
+        yield f"{counted(caveats, 'note')} above"
 
 
 def _news(result: LockTestResult) -> str:

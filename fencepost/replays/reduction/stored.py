@@ -141,7 +141,7 @@ class Reduction:
             yield
         except Exception as problem:
             logger.exception("%s could not be written", self._base.name)
-            self.error = f"the reduction failed in Fencepost ({type(problem).__name__}: {problem})"
+            self.error = f"shrinking failed in Fencepost ({type(problem).__name__}: {problem})"
             self._say(self.error)
 
     def of(self, original: RunFolder, scratch: Path, target: Callable[[], Path]) -> Reduced | None:
@@ -159,7 +159,7 @@ class Reduction:
             self._drafts = {"as written": own, **self._drafts}
         outlines = [draft for name, draft in self._drafts.items() if not self._failed.has(name, draft)]
         if skipped := len(self._drafts) - len(outlines):
-            self._say(f"skipping {skipped} of {len(self._drafts)} drafts, which an earlier suite run has tried")
+            self._say(f"skipping {skipped} of {len(self._drafts)} stories, which an earlier suite run has tried")
         scratch.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix=".trials-", dir=scratch, ignore_cleanup_errors=True) as trials:
             self._store = Path(trials)

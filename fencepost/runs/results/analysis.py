@@ -79,7 +79,7 @@ def run_info(outcome: Outcome) -> report.RunInfo:
     if outcome.interrupted is not None:
         notices.append(f"{outcome.interrupted} ended this run early: this report covers what was recorded until then.")
     if outcome.results is not None:
-        notices += [f"Coverage is too low: {cause}" for cause in outcome.results.below_floor]
+        notices += [f"Too little was tested: {cause}" for cause in outcome.results.below_floor]
     return report.RunInfo(
         title=scenario.name,
         facts=facts,

@@ -266,7 +266,7 @@ def update_scenario(folder: RunFolder) -> None:
 def _how_to_reproduce(folder: RunFolder) -> Iterator[str]:
     yield _TO_REPRODUCE
     yield "Install Fencepost and the server, then run this inside the attached directory. It exits with 1 if the bug"
-    yield "shows, with 0 if it does not, and with 3 if its situation did not occur.\n\n    fencepost repro repro.yaml"
+    yield "shows, with 0 if it does not, and with 3 if too little was tested.\n\n    fencepost repro repro.yaml"
     scenario = folder.repro.read_text("utf-8").splitlines()
     if len(scenario) <= SCENARIO_LINES_MAX:
         yield "\n`repro.yaml`:\n"

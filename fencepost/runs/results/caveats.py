@@ -24,7 +24,7 @@ def caveats(results: AnyResults) -> tuple[str, ...]:
     # A test names its few limits by their cause. Its counts by check and fault would repeat them, and read as failures.
     named = any(line.startswith("known limit") for line in lines)
     lines += [
-        f"{name}: known limit in {counted(count, 'case')} ({reason})"
+        f"{name}: a known limit applied {counted(count, 'time')} ({reason})"
         for name, claim in claims.items()
         for reason, count in claim.exempted.items()
         if not (named and reason.startswith("not promised: "))

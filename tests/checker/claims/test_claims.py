@@ -491,7 +491,7 @@ class TestBeliefs:
 
 
 def test_claims_that_are_not_known_are_named_with_those_that_are() -> None:
-    with pytest.raises(OptionsError, match="unknown claim 'x', 'y'; expected one of linearizable, mutual-exclusion, "):
+    with pytest.raises(OptionsError, match="unknown check 'x', 'y'; expected one of linearizable, mutual-exclusion, "):
         checker.check(script.events("1 inspect a\n1 ok null"), ["x", "fencing", "y"])
 
 

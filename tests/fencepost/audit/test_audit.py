@@ -43,7 +43,7 @@ def test_an_audit_has_one_verdict_word_in_its_last_line(audits):
     assert re.findall(r"\b(?:(?:IN)?VALID|PASSED|WARNED|FAILED)\b", printed) == ["FAILED"]
     assert printed.splitlines()[-1].startswith("FAILED: release.whl ")
     untied = json.loads((audits / "good/statement.json").read_text())["predicate"]
-    assert (untied["result"], "not tied" in untied["headline"], "passed" in untied["headline"]) == (
+    assert (untied["result"], "no run used" in untied["headline"], "passed" in untied["headline"]) == (
         "WARNED",
         True,
         False,
@@ -105,9 +105,7 @@ def test_a_planted_bug_got_worse_and_is_named(audits):
     assert statement["subject"][0]["name"] == "release.whl"
     assert (statement["predicate"]["result"], statement["predicate"]["gotWorse"]) == ("FAILED", ["load"])
     page = (audits / "bad" / "audit.html").read_text()
-    assert (
-        "<h1>release.whl is not tied to the runs; the code that ran got worse in 1 of 1 scenarios (two holders)" in page
-    )
+    assert "<h1>no run used release.whl; the code that ran got worse in 1 of 1 scenarios (two holders)" in page
     assert "network partitions" in page, "what was not tested"
     [ran] = statement["predicate"]["ran"]
     assert ran.startswith("lockd (every-node-grants)")

@@ -74,7 +74,7 @@ def test_a_story_speaks_for_the_other_symptoms_of_its_bug_only(tmp_path, same_bu
     assert rows["client kills"].cells == cells
 
 
-@pytest.mark.parametrize(("kept", "shown"), [(State.HELD, "not exercised"), (State.BROKEN, "undecided*")])
+@pytest.mark.parametrize(("kept", "shown"), [(State.HELD, "not tested"), (State.BROKEN, "undecided*")])
 def test_a_search_counts_the_faults_of_the_periods_that_it_deleted(tmp_path, kept, shown):
     search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40, "crash-loop": 1}, {})
     period = CaseResult("period", "faults", "", kept, guarantees={"mutual-exclusion": kept})

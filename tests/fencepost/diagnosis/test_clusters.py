@@ -69,6 +69,13 @@ def test_a_deposed_leader_that_grants_served_without_a_majority():
     assert (found.name, found.summary.split()[0]) == ("served without a majority", "n1")
 
 
+@pytest.mark.parametrize(("failure", "heading"), [([], "Two holders"), (fault("kill", "n2", 7, 7.5), "Lost grant")])
+def test_a_deposed_leaders_second_grant_shows_no_loss_unless_the_new_leader_failed(failure, heading):
+    cut = fault("partition", "n1", 1, 8)
+    found = diagnosed(leader(0, "n1"), cut, leader(3, "n2"), grant(5, 2), failure, leader(8.05, "n1"), grant(8.1, 1))
+    assert (found.name, found.sentence.partition(":")[0]) == ("lost grant", heading)
+
+
 def test_a_release_can_be_lost_too():
     refusals = [line for at_s in range(9, 40) for line in call(at_s, 3, "acquire wait_ms=0", "fail held")]
     events = leader(0, "n1"), grant(2, 1, 1), call(5, 1, "release 1", "ok"), fault("kill", "n1", 5.02), leader(8, "n3")

@@ -42,7 +42,7 @@ def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.
         done = typed.fencepost("fuzz", adapter, *options, "--json", "--store", Path(tempfile.mkdtemp()))
     assert done.stdout, done.stderr
     document = json.loads(done.stdout)
-    assert "engine      cluster search" in done.stderr
+    assert "search      cluster search" in done.stderr
     assert document["exit_code"] == done.returncode
     return document
 

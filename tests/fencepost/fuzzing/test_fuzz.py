@@ -323,7 +323,7 @@ def test_a_failure_is_made_small_and_fails_the_same_way(tmp_path: Path) -> None:
     finding = run.results.claims["mutual-exclusion"].findings[0]
     story = operation_diagram.mermaid(run.events, finding)
     assert story.startswith("sequenceDiagram\n")
-    assert "part of the finding" in story
+    assert "part of the violation" in story
     tokens = {operation.token for operation in finding.operations}
     assert all(f", token {token}\n" in story for token in tokens), "where they came from"
     view = HistoryView.of(run.events, Options())

@@ -86,7 +86,7 @@ def test_an_audit_runs_the_released_program_instead_of_the_working_copy(tmp_path
     assert fencepost("suite", "suite.yaml", cwd=tmp_path).returncode == 0
     audit = fencepost("audit", "suite.yaml", "--subject", release, "--out", "audit", cwd=tmp_path)
     assert audit.returncode == 1, audit.stdout + audit.stderr
-    assert "not tied" not in audit.stdout
+    assert "no run used" not in audit.stdout
 
 
 UNRULY = """

@@ -30,7 +30,7 @@ def project(tmp_path, monkeypatch):
 def test_a_finding_that_cannot_be_stored_is_still_reported(tmp_path):
     (tmp_path / "f").touch()
     done = fencepost("suite", "bad.yaml", "-q", "--findings", "f/x", "--markdown", "m.md", "--on-new", "cat > told")
-    assert (done.returncode, "findings cannot be saved" in done.stdout) == (1, True)
+    assert (done.returncode, "bugs cannot be saved" in done.stdout) == (1, True)
     assert all(text in (tmp_path / "m.md").read_text() for text in ("1 new", "cannot be saved"))
     assert json.loads((tmp_path / "told").read_text())["state"] == "new"
 

@@ -107,14 +107,14 @@ def test_an_audit_without_a_grant_does_not_pass(project):
 def test_an_audit_and_its_verification_show_caveats(project):
     fencepost("audit", "waived.yaml", "--subject", "locks.py", "--out", "audit", cwd=project)
     assert SKIPPED in (project / "audit/audit.html").read_text()
-    assert f"caveat      waived: {SKIPPED}" in fencepost("audit", "verify", project / "audit").stdout
+    assert f"note        waived: {SKIPPED}" in fencepost("audit", "verify", project / "audit").stdout
 
 
 @pytest.mark.slow
 def test_pytest_fails_without_a_grant_and_lists_the_caveats_of_a_pass(project):
     output = shell(project, "pytest locks.py waived.yaml --fencepost-scenarios=waived.yaml --junitxml=j.xml").stdout
     assert "1 failed, 1 passed" in output
-    assert f"coverage is too low: {NO_GRANT}" in output
+    assert f"too little was tested: {NO_GRANT}" in output
     assert f"waived.yaml::waived: {SKIPPED}" in output
     assert SKIPPED in (project / "j.xml").read_text()
 
@@ -184,7 +184,7 @@ def test_caveats_name_warnings_exemptions_and_unexercised_claims():
     claims = {"permits": {"verdict": "valid", "exempted": {"server restart": 2}}, "told": {"verdict": "not judged"}}
     assert caveats({"claims": claims, "warnings": [SKIPPED]}) == (
         SKIPPED,
-        "permits: known limit in 2 cases (server restart)",
+        "permits: a known limit applied 2 times (server restart)",
         "checks skipped, with nothing to judge: told (a lost lock is noticed)",
     )
 

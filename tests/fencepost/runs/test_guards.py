@@ -93,4 +93,4 @@ def test_a_run_whose_harness_failed_is_never_valid(recorded: Verdict, verdict: s
 def test_coverage_tells_what_was_demanded_and_what_there_was() -> None:
     found = replace(results(), coverage={"kills": 0, "pauses": 0, "leader_changes": 2, "faults": 1})
     lines = [Text.from_ansi(line).plain for line in verdicts.results_lines(found, {"pauses": 1, "faults": 1})]
-    assert "coverage    pauses 0 (needs 1), faults 1 (needs 1), leader changes 2" in lines
+    assert "counts      pauses 0 (needs 1), faults 1 (needs 1), leader changes 2" in lines

@@ -172,7 +172,7 @@ def test_caveats_are_grouped_and_those_on_exclusion_come_first(tmp_path):
     claims = {"mutual-exclusion": {**entry.results["claims"]["mutual-exclusion"], "exempted": {"failover": 1}}}
     entry = replace(entry, results={**entry.results, "warnings": noise, "claims": claims})
     page = (reported(tmp_path, *night(tmp_path, *[entry] * 20)) / "m.md").read_text()
-    caveats = page.partition("### Caveats")[2].strip().splitlines()
+    caveats = page.partition("### Notes")[2].strip().splitlines()
     assert len(caveats) == markdown.CAVEATS_MAX + 1
     assert "failover" in caveats[0]
 

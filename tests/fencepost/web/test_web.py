@@ -99,7 +99,7 @@ def page(browser, address):
 @pytest.mark.slow
 def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     page.goto(address)
-    assert page.locator("h1").inner_text() == "1 new finding"
+    assert page.locator("h1").inner_text() == "1 new bug"
     assert page.locator("h2").all_inner_texts() == ["New", "Not seen"]
     assert page.locator(".nights").first.locator("i").count() == 2, "a bar for each night, also before it was there"
     page.select_option("select[name=claim]", "mutual-exclusion")

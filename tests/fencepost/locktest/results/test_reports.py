@@ -95,7 +95,7 @@ def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
     )
     assert ("thread" in caveats, "fork" in caveats) == (True, False)
     last = terminal.last_line(result)
-    assert (harm_of("mutual-exclusion") in last, "caveat" in last, len(last) <= 100) == (True, True, True)
+    assert (harm_of("mutual-exclusion") in last, "note" in last, len(last) <= 100) == (True, True, True)
     long = terminal.last_line(replace(result, seconds=1e30))
     assert ("..." in long, harm_of("mutual-exclusion") in long, len(long) <= 100) == (False, True, True)
     assert "known limit:" not in terminal.last_line(replace(result, limits=[one for one in result.limits if one.usual]))
@@ -115,7 +115,7 @@ def test_the_last_line_fits_and_counts_the_caveats_above_it(tmp_path):
     result = run(tmp_path, MINOR, Tolerance(safety_only=True))
     cut = replace(result, exit_code=2, problems=["SIGINT ended\nthe test"], left_out={"failover": ["kill"]})
     *above, last = "\n".join(terminal.details(cut)).splitlines()
-    assert (last.startswith("INVALID"), "4 caveats" in last, len(last) <= 100) == (True, True, True)
+    assert (last.startswith("INVALID"), "4 notes" in last, len(last) <= 100) == (True, True, True)
     assert [one for one in (cut.parts[0].id, "failover", "SIGINT", *ONLY) if one not in " ".join(above)] == []
 
 
@@ -130,5 +130,5 @@ def test_untested_faults_are_a_caveat_and_named_above_the_last_line():
     left_out = {fault: [fault] for fault in ("failover", "partition", "power cut")}
     result = LockTestResult("mine", "redis", "valid", 0, 1, ".", {}, [], [], [], {}, [], left_out=left_out)
     *above, last = terminal.details(result)
-    assert "1 caveat" in last
+    assert "1 note" in last
     assert all(fault in "".join(above) for fault in left_out)

@@ -67,7 +67,7 @@ def test_a_caveat_precedes_the_verdict_which_counts_it(found):
     )
     *_, caveat, last = terminal.details(green)
     assert "CPU" in caveat
-    assert re.match(r"VALID: 1 passed.*caveat", last)
+    assert re.match(r"VALID: 1 passed.*note", last)
 
 
 @pytest.mark.parametrize(("verbose", "shown"), [(False, [1, 2, 6]), (True, [1, 2, 3, 4, 5, 6])])

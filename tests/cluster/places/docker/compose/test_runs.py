@@ -44,7 +44,7 @@ def test_an_audit_is_tied_to_the_image(tmp_path):
     (tmp_path / "suite.yaml").write_text("suite: release\nscenarios: [s.yaml]")
     code, output = team.fencepost(tmp_path, "audit", "run", "suite.yaml", "--subject", image, "--out", "audit")
     assert code == 0
-    assert "not tied" not in output
+    assert "no run used" not in output
     digest = compose_engine().images.get(image).id.removeprefix("sha256:")
     assert any(digest in file.read_text() for file in (tmp_path / "audit").glob("*.json"))
 
