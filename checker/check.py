@@ -53,7 +53,7 @@ CLAIMS = tuple(_CHECKS)
 
 #: The safety claims, which need no nemesis events. They are checked by default, together with `told` if a holder
 #: asked whether it had lost its lock.
-DEFAULT_CLAIMS: tuple[str, ...] = ("linearizable", "mutual-exclusion", "fencing", "resource")
+DEFAULT_CLAIMS: tuple[str, ...] = tuple(claim.name for claim in CATALOG.values() if claim.for_histories)
 
 #: Claims that are never `invalid`, whatever the service does.
 NEVER_INVALID = of_family(Family.INFORMATION)
@@ -259,8 +259,8 @@ COLUMNS_BYTES_MIN = 1 << 19
 #: From this size on, some 200,000 operations, there is enough work for several processes.
 JOBS_BYTES_MIN = 1 << 25
 
-#: The claims that columns can decide.
-COLUMN_CLAIMS = (*DEFAULT_CLAIMS, "recovery", COVERAGE)
+#: The claims that `checker.columns` has code for.
+COLUMN_CLAIMS = ("linearizable", "mutual-exclusion", "fencing", "resource", "recovery", COVERAGE)
 
 
 def check_file(

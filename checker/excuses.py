@@ -18,13 +18,13 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from checker.bounds import FREE_NS, GRACE_NS, OVERRUN_NS
-from checker.claims import fencing, leases, sole_holder
-from checker.claims.catalog import EXCLUSION
+from checker.claims import fencing, leases
+from checker.claims.catalog import CATALOG
 from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.faults.known_limits import LEFTOVER, LIMITS, SERVER_CLOCK, Symptom
 from checker.faults.rules import Rule
-from checker.faults.threats import NO_EXPIRY, OTHER_CLOCK, SLEEPING_WAITER, Threat, doubted
+from checker.faults.threats import NO_EXPIRY, OTHER_CLOCK, Threat, doubted
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
 from checker.lock.precedence import token_of
@@ -32,22 +32,7 @@ from checker.options import Options
 from checker.verdict import ClaimResult, Finding, Verdict
 
 #: The symptom that a finding is, by its claim and its kind. None stands for any kind.
-_SYMPTOMS: dict[tuple[str, str | None], Symptom] = {
-    **{(claim, None): Symptom.LOST_GRANT for claim in EXCLUSION if claim != sole_holder.CLAIM},
-    ("fencing", "duplicate"): Symptom.STALE_TOKEN,
-    ("fencing", "order"): Symptom.STALE_TOKEN,
-    ("linearizable", None): Symptom.FORGOTTEN_CALL,
-    ("leases", None): Symptom.FORGOTTEN_CALL,
-    ("order", None): Symptom.FORGOTTEN_CALL,
-    ("told", None): Symptom.WRONG_ANSWER,
-    ("answers", None): Symptom.WRONG_ANSWER,
-    ("available", "free-key"): Symptom.LINGERING_GRANT,
-    ("available", SLEEPING_WAITER): Symptom.LINGERING_GRANT,
-    ("available", "stuck"): Symptom.LINGERING_GRANT,
-    ("recovery", "stuck"): Symptom.LINGERING_GRANT,
-    ("ghosts", "not-had"): Symptom.LINGERING_GRANT,
-    ("timely", None): Symptom.MISTIMED_WAIT,
-}
+_SYMPTOMS = {(name, kind): symptom for name, claim in CATALOG.items() for kind, symptom in claim.symptoms.items()}
 
 
 class _Sign(NamedTuple):

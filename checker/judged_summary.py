@@ -6,40 +6,9 @@ import re
 from collections import Counter
 from collections.abc import Mapping
 
-from checker.claims.catalog import EXCLUSION
+from checker.claims.catalog import CATALOG, EXCLUSION
 from checker.verdict import ClaimResult
 
-#: By claim: what it counts as `judged`, then remarks. `{name}` is one of its numbers, and `{name noun}` counts a noun.
-#: A phrase is left out if its first number is zero or was not recorded.
-PHRASES: Mapping[str, tuple[str, ...]] = {
-    "linearizable": ("{judged call}", "{keys key}", "{unknown key} undecided"),
-    "mutual-exclusion": ("{judged grant}",),
-    "alone": ("{judged grant}", "{within_clock_error overlap} within the clocks' error"),
-    "permits": ("{judged grant}",),
-    "read-write": ("{judged grant}",),
-    "fencing": ("the tokens of {judged grant}",),
-    "resource": (
-        "{guarded_writes guarded write}",
-        "{stale_writes_refused stale write} refused",
-        "{lost_updates update} lost in {unguarded_writes write} without a guard",
-    ),
-    "protects": ("{judged write}", "{by_holders_past_their_lease update} lost to holders past their lease"),
-    "leases": ("{judged lease}", "the latest ended {latest_s} s late"),
-    "ghosts": ("{judged key} after healing",),
-    "agreement": ("{entries log record} on {nodes node}", "{comparisons comparison} of replicas"),
-    "recovery": ("served again within {seconds} s of healing, of {seconds_max} s allowed", "{leader_changes election}"),
-    "crashes": ("{judged exit}", "{expected} of them expected"),
-    "progress": ("{judged call} in {judged_s} s with a connected majority",),
-    "order": ("{judged waiter}",),
-    "beliefs": ("{judged grant}", "{overlaps overlap} of beliefs, for {seconds} s in all"),
-    "available": ("{judged acquire}", "{in_vain} of them failed or waited"),
-    "told": ("{judged answer} to holders",),
-    "answers": ("{judged answer}",),
-    "timely": ("{judged acquire}", "the slowest overran its wait by {latest_s} s"),
-    "asserted": ("{judged step}",),
-    "logs": ("{judged line}",),
-    "errors": ("{judged call}",),
-}
 _FIELD = re.compile(r"\{(\w+)( [^}]+)?\}")
 
 
@@ -57,5 +26,5 @@ def describe(claim: str, result: ClaimResult) -> str:
         number, noun = numbers.get(field[1], 0), field[2]
         return f"{number:,}".removesuffix(".0") + (noun + "s" * (number != 1) if noun else "")
 
-    phrases = PHRASES.get(claim, ("{judged case}",))
+    phrases = CATALOG[claim].counts if claim in CATALOG else ("{judged case}",)
     return "; ".join(_FIELD.sub(filled, one) for one in phrases if numbers.get(_FIELD.findall(one)[0][0]))

@@ -23,32 +23,6 @@ _SYNONYMS = {"wrong": "broken", "ok": "held", "not judged": "not exercised"}
 #: By the type of the history event that ends a call.
 OUTCOMES = {"ok": "succeeded", "fail": "refused", "info": "outcome unknown"}
 
-#: By claim: what is checked, and the name of a bug that violates it.
-_CHECKS = {
-    "mutual-exclusion": ("one holder at a time", "two holders"),
-    "alone": ("one program at a time", "two holders"),
-    "permits": ("no more holders than permits", "too many holders"),
-    "read-write": ("a writer is alone", "writer not alone"),
-    "linearizable": ("answers fit one order", "impossible answers"),
-    "fencing": ("tokens increase", "stale token"),
-    "resource": ("stale writes are rejected", "stale write"),
-    "protects": ("no update is lost", "lost update"),
-    "leases": ("leases last their time", "wrong lease"),
-    "told": ("a lost lock is noticed", "unnoticed loss"),
-    "answers": ("return values are true", "wrong answer"),
-    "agreement": ("nodes agree", "nodes disagree"),
-    "available": ("a free lock can be taken", "stuck lock"),
-    "ghosts": ("no lock outlives its holder", "stuck lock"),
-    "timely": ("acquire keeps its timeout", "timeout ignored"),
-    "errors": ("no exception without a fault", "unexpected exception"),
-    "order": ("waiters take turns", "waiter overtaken"),
-    "recovery": ("the service recovers", "no recovery"),
-    "progress": ("a majority keeps serving", "stalled service"),
-    "asserted": ("steps end as expected", "unexpected result"),
-    "logs": ("no declared error is logged", "logged error"),
-    "crashes": ("no crashes", "crashed process"),
-}
-
 #: The usual fix, by the heading of the mistake in the manual.
 FIXES = {
     "check then act": "check and write in one server step: a script, a transaction or a condition",
@@ -98,12 +72,12 @@ def tally(states: Iterable[str], not_run: int = 0) -> str:
 
 def check(claim: str) -> str:
     """Return what a claim checks, such as "return values are true" for `answers`."""
-    return _CHECKS[claim][0] if claim in _CHECKS else claim
+    return catalog.CATALOG[claim].title if claim in catalog.CATALOG else claim
 
 
 def bug(claim: str) -> str:
     """Return the name of a bug that violates a claim, such as "two holders"."""
-    return _CHECKS[claim][1] if claim in _CHECKS else f"{claim} failed"
+    return catalog.CATALOG[claim].bug if claim in catalog.CATALOG else f"{claim} failed"
 
 
 def plain(text: str) -> str:

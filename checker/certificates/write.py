@@ -14,6 +14,7 @@ from checker import verifier
 from checker.certificates import witnesses
 from checker.check import columns_suit, granted, settles
 from checker.claims import fencing, ghost_locks, guarded_resource, leases, linearizable, mutual_exclusion
+from checker.claims.catalog import CATALOG, NOT_COVERED
 from checker.history import OPEN, History, read
 from checker.lock.grant_intervals import reentries
 from checker.options import Options
@@ -27,18 +28,6 @@ from checker.verifier.cycles import Step
 
 class NoProofError(ValueError):
     """The claim's verdict has no proof. The message gives the reason."""
-
-
-#: The claims that never have a proof, with the reason.
-UNPROVABLE = {
-    "agreement": "the claim depends on the nodes' logs, which are not part of the history",
-    "recovery": "the claim depends on a recovery time that the runner measured",
-    "crashes": "the claim depends on the state of processes, which the runner observed",
-    "asserted": "the claim depends on what the scenario expects of its steps",
-    "logs": "the claim depends on the nodes' logs, which are not part of the history",
-    "beliefs": "the claim only counts overlaps, and is never violated",
-    "coverage": "the claim only counts what the run exercised",
-}
 
 
 @dataclass(frozen=True)
@@ -103,10 +92,8 @@ def write(path: str | os.PathLike[str], certificate: Certificate) -> None:
 
 
 def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
-    if claim in UNPROVABLE:
-        raise NoProofError(UNPROVABLE[claim])
-    if claim not in verifier.CLAIMS:
-        raise NoProofError("certificates do not cover this claim")
+    if (reason := CATALOG[claim].unprovable if claim in CATALOG else NOT_COVERED) is not None:
+        raise NoProofError(reason)
     if result.verdict is Verdict.UNKNOWN:
         raise NoProofError("the verdict is unknown")
     if result.verdict is Verdict.NOT_PROMISED:

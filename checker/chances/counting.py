@@ -11,8 +11,8 @@ from checker.chances import lost_locks, stale_tokens
 from checker.chances.key_calls import KeyCalls, near
 from checker.chances.occasions import Chance, Occasion, Occasions, answered_at
 from checker.chances.second_holders import SecondHolders
-from checker.claims import fencing, lost_lock, sole_holder
-from checker.claims.catalog import EXCLUSION, missing
+from checker.claims import sole_holder
+from checker.claims.catalog import CATALOG, missing
 from checker.events import Event
 from checker.excuses import Excuses
 from checker.faults.exemptions import Exemptions
@@ -21,7 +21,7 @@ from checker.operations import OPEN, Operation, is_answered, was_leading
 from checker.options import Options
 
 #: The claims that report a wrong answer to each guarantee.
-CLAIMS = {ONE_HOLDER: EXCLUSION, TOKENS: (fencing.CLAIM,), LOST_LOCK: (lost_lock.CLAIM,)}
+CLAIMS = {one: tuple(name for name, claim in CATALOG.items() if claim.chances == one) for one in GUARANTEES}
 #: Without faults every lock may count, so only so many calls are examined. They also show how long an acquire takes.
 FIRST_CALLS = 2000
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
+from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS
 from checker.claims import (
     acquire_timeouts,
     asserted,
@@ -35,13 +36,18 @@ from checker.claims import (
     sole_holder,
     unexpected_exceptions,
 )
-from checker.claims.claim import Case, Claim, Family, Severity
+from checker.claims.claim import AuditColumn, Case, ClaimRecord, Family, PublishedColumn, Severity, Subject
+from checker.faults.known_limits import Symptom
+from checker.faults.threats import SLEEPING_WAITER
 from checker.lock import overlaps
 from checker.promises import Promises
 from checker.verdict import COVERAGE, ClaimResult
 
 #: The rank of claims that are explained last, in the order in which the results list them.
 UNRANKED = 100
+
+#: Why a claim has no proof, if the only reason is that the verifier does not know it.
+NOT_COVERED = "certificates do not cover this claim"
 
 _LEASE = (
     "A lock is granted for a limited time: its lease. Until the lease expires or the holder releases the lock, no "
@@ -100,8 +106,9 @@ def _unfenced(promises: Promises) -> str | None:
     return "the lock promises no tokens, which a guard needs to detect a stale holder; 'protects' judges lost updates"
 
 
+# fmt: off
 _RECORDS = (
-    Claim(
+    ClaimRecord(
         name="linearizable",
         check=lambda case: linearizable.check(
             case.settled.history,
@@ -109,93 +116,112 @@ _RECORDS = (
             tokens_span_keys=case.options.tokens_span_keys,
             tokens_dense=case.options.tokens_dense,
         ),
-        severity=Severity.SAFETY,
-        family=Family.STATE,
-        rank=14,
+        severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=14,
+        for_histories=True, for_libraries=False, at_once=True,
+        one_holder=True, by_tokens=True, by_clocks=False, unless=None,
+        symptoms={None: Symptom.FORGOTTEN_CALL}, unprovable=None,
+        chances=None, audited=AuditColumn.ANSWERS, published=None,
+        title="answers fit one order", bug="impossible answers",
         description="Each key behaved like one lock that changed atomically, in one order for all clients.",
         harm="the answers fit no single order of events",
         meaning=(
             "To its clients, a lock service must look like a single lock that changes atomically, in one order.",
             "Here no such order exists: at least one client was told something that was not true.",
         ),
-        one_holder=True,
-        by_tokens=True,
+        counts=("{judged call}", "{keys key}", "{unknown key} undecided"),
     ),
-    Claim(
+    ClaimRecord(
         name="mutual-exclusion",
         check=_mutual_exclusion,
-        severity=Severity.SAFETY,
-        family=Family.EXCLUSION,
-        rank=1,
+        severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=1,
+        for_histories=True, for_libraries=True, at_once=True,
+        one_holder=True, by_tokens=False, by_clocks=True, unless=None,
+        symptoms={None: Symptom.LOST_GRANT}, unprovable=None,
+        chances=ONE_HOLDER, audited=AuditColumn.ONE_HOLDER, published=PublishedColumn.ONE_HOLDER,
+        title="one holder at a time", bug="two holders",
         description="No grant took effect while another client still held the lock.",
         harm="two clients held the lock",
         meaning=(_LEASE, _TWO_TRUSTED),
-        one_holder=True,
-        by_clocks=True,
+        counts=("{judged grant}",),
     ),
-    Claim(
+    ClaimRecord(
         name="permits",
         check=lambda case: semaphore_permits.check(case.settled.history, case.narrator, case.exemptions),
-        severity=Severity.SAFETY,
-        family=Family.EXCLUSION,
-        rank=2,
+        severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=2,
+        for_histories=False, for_libraries=True, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=True,
+        unless=lambda promises: "the lock is not a semaphore" if promises.permits == 1 else None,
+        symptoms={None: Symptom.LOST_GRANT}, unprovable=NOT_COVERED,
+        chances=ONE_HOLDER, audited=AuditColumn.ONE_HOLDER, published=PublishedColumn.ONE_HOLDER,
+        title="no more holders than permits", bug="too many holders",
         description="A semaphore never had more holders than permits.",
         harm="the semaphore had more holders than permits",
         meaning=(
             "A semaphore admits a fixed number of clients. Others wait until one of them leaves.",
             "Here one more was admitted, so the shared resource had more users than it allows.",
         ),
-        unless=lambda promises: "the lock is not a semaphore" if promises.permits == 1 else None,
-        by_clocks=True,
+        counts=("{judged grant}",),
     ),
-    Claim(
+    ClaimRecord(
         name="read-write",
         check=lambda case: read_write.check(case.settled.history, case.narrator, case.exemptions),
-        severity=Severity.SAFETY,
-        family=Family.EXCLUSION,
-        rank=3,
+        severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=3,
+        for_histories=False, for_libraries=True, at_once=True,
+        one_holder=False, by_tokens=False, by_clocks=True,
+        unless=lambda promises: None if promises.shared else "the lock is not a read-write lock",
+        symptoms={None: Symptom.LOST_GRANT}, unprovable=NOT_COVERED,
+        chances=ONE_HOLDER, audited=AuditColumn.ONE_HOLDER, published=PublishedColumn.ONE_HOLDER,
+        title="a writer is alone", bug="writer not alone",
         description="No other client held a lock while a writer held it.",
         harm="a writer shared the lock",
         meaning=(
             "Readers may share the lock, but a writer must hold it alone.",
             "Here a writer held it together with another client: data may have been read half-changed, or overwritten.",
         ),
-        unless=lambda promises: None if promises.shared else "the lock is not a read-write lock",
-        by_clocks=True,
+        counts=("{judged grant}",),
     ),
-    Claim(
+    ClaimRecord(
         name="fencing",
         check=lambda case: fencing.check(
             case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys, prefilter=case.prefilter
         ),
-        severity=Severity.SAFETY,
-        family=Family.STATE,
-        rank=11,
+        severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=11,
+        for_histories=True, for_libraries=True, at_once=True,
+        one_holder=True, by_tokens=True, by_clocks=False, unless=None,
+        symptoms={"duplicate": Symptom.STALE_TOKEN, "order": Symptom.STALE_TOKEN}, unprovable=None,
+        chances=TOKENS, audited=AuditColumn.TOKENS, published=PublishedColumn.TOKENS,
+        title="tokens increase", bug="stale token",
         description="Tokens are unique, and a later grant has the larger token.",
         harm="a grant had a stale or duplicate fencing token",
         meaning=(
             "Each grant has a token, a number that only increases, so that a resource can reject earlier holders.",
             "Here the tokens do not order the holders: an old holder's write can be taken for the new holder's.",
         ),
-        one_holder=True,
-        by_tokens=True,
+        counts=("the tokens of {judged grant}",),
     ),
-    Claim(
+    ClaimRecord(
         name="resource",
         check=lambda case: guarded_resource.check(case.history, case.narrator),
-        severity=Severity.SAFETY,
-        family=Family.DATA,
-        rank=5,
+        severity=Severity.SAFETY, family=Family.DATA, subject=Subject.LOCK, rank=5,
+        for_histories=True, for_libraries=True, at_once=False,
+        one_holder=True, by_tokens=False, by_clocks=False,
+        unless=_unfenced,
+        symptoms={}, unprovable=None,
+        chances=None, audited=AuditColumn.OTHER, published=PublishedColumn.TOKENS,
+        title="stale writes are rejected", bug="stale write",
         description="The guarded resource accepted no write with a token lower than one it had accepted before.",
         harm="the resource accepted a stale write",
         meaning=(
             "A fenced resource rejects writes with a smaller token than it has seen, so an old holder can do no harm.",
             "Here it accepted such a write: the old holder may have overwritten the new holder's data.",
         ),
-        one_holder=True,
-        unless=_unfenced,
+        counts=(
+            "{guarded_writes guarded write}",
+            "{stale_writes_refused stale write} refused",
+            "{lost_updates update} lost in {unguarded_writes write} without a guard",
+        ),
     ),
-    Claim(
+    ClaimRecord(
         name="leases",
         check=lambda case: leases.check(
             case.settled.history,
@@ -204,27 +230,32 @@ _RECORDS = (
             clock_error=case.options.clock_error,
             late_s_max=case.options.late_s_max,
         ),
-        severity=Severity.SAFETY,
-        family=Family.STATE,
-        rank=8,
+        severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=8,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=True, by_tokens=True, by_clocks=True, unless=None,
+        symptoms={None: Symptom.FORGOTTEN_CALL}, unprovable=None,
+        chances=None, audited=AuditColumn.OTHER, published=None,
+        title="leases last their time", bug="wrong lease",
         description="No lock was lost before its lease could have expired, and none stayed held long after its lease.",
         harm="a lease was not honoured",
         meaning=(_LEASE, "Here the lease was not honoured."),
-        one_holder=True,
-        by_tokens=True,
-        by_clocks=True,
+        counts=("{judged lease}", "the latest ended {latest_s} s late"),
     ),
-    Claim(
+    ClaimRecord(
         name="ghosts",
         check=lambda case: ghost_locks.check(case.history, case.narrator, case.time),
-        severity=Severity.AVAILABILITY,
-        family=Family.LIVENESS,
-        rank=12,
+        severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=12,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={"not-had": Symptom.LINGERING_GRANT}, unprovable=None,
+        chances=None, audited=AuditColumn.SERVES, published=None,
+        title="no lock outlives its holder", bug="stuck lock",
         description="After the faults were healed, no key stayed locked without a holder.",
         harm="a lock stayed held without a holder",
         meaning=("Clients that want this lock must wait until an operator clears it or its lease expires.",),
+        counts=("{judged key} after healing",),
     ),
-    Claim(
+    ClaimRecord(
         name="agreement",
         check=lambda case: replica_agreement.check(
             case.history,
@@ -234,44 +265,62 @@ _RECORDS = (
             clock_error=case.options.clock_error,
             late_s_max=case.options.late_s_max,
         ),
-        severity=Severity.SAFETY,
-        family=Family.STATE,
-        rank=UNRANKED,
+        severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=UNRANKED,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable="the claim depends on the nodes' logs, which are not part of the history",
+        chances=None, audited=AuditColumn.OTHER, published=None,
+        title="nodes agree", bug="nodes disagree",
         description="All nodes applied the same commands with the same results, and nothing acknowledged is missing.",
         harm="the nodes disagree",
+        meaning=(),
+        counts=("{entries log record} on {nodes node}", "{comparisons comparison} of replicas"),
     ),
-    Claim(
+    ClaimRecord(
         name="recovery",
         check=_recovery,
-        severity=Severity.AVAILABILITY,
-        family=Family.LIVENESS,
-        rank=13,
+        severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=13,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={"stuck": Symptom.LINGERING_GRANT},
+        unprovable="the claim depends on a recovery time that the runner measured",
+        chances=None, audited=AuditColumn.SERVES, published=PublishedColumn.FREE_LOCK,
+        title="the service recovers", bug="no recovery",
         description="After healing, the cluster served requests again within the time limit.",
         harm="the service did not recover",
+        meaning=(),
+        counts=("served again within {seconds} s of healing, of {seconds_max} s allowed", "{leader_changes election}"),
     ),
-    Claim(
-        name=node_exits.CLAIM,
+    ClaimRecord(
+        name="crashes",
         check=lambda case: client_exits.add(
             node_exits.check(case.history.events, case.timeline, case.options.recovery_s_max),
             case.history,
             case.exemptions,
         ),
-        severity=Severity.AVAILABILITY,
-        family=Family.LIVENESS,
-        rank=UNRANKED,
+        severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.NODE, rank=UNRANKED,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable="the claim depends on the state of processes, which the runner observed",
+        chances=None, audited=AuditColumn.SERVES, published=None,
+        title="no crashes", bug="crashed process",
         description="No node or client exited by itself, and every node started again after a fault.",
         harm="a process exited by itself",
         meaning=(
             "A cluster that has lost a node tolerates one failure less, until an operator repairs it.",
             "A client that exits takes the program that uses the lock with it.",
         ),
+        counts=("{judged exit}", "{expected} of them expected"),
     ),
-    Claim(
+    ClaimRecord(
         name="progress",
         check=_progress,
-        severity=Severity.AVAILABILITY,
-        family=Family.LIVENESS,
-        rank=UNRANKED,
+        severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=UNRANKED,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable=NOT_COVERED,
+        chances=None, audited=AuditColumn.SERVES, published=None,
+        title="a majority keeps serving", bug="stalled service",
         description=(
             "While a majority of the nodes was alive and connected, the service never stalled beyond its limit."
         ),
@@ -279,8 +328,9 @@ _RECORDS = (
         meaning=(
             "A majority of the nodes was alive but served no request, which blocked every program that needs the lock.",
         ),
+        counts=("{judged call} in {judged_s} s with a connected majority",),
     ),
-    Claim(
+    ClaimRecord(
         name="order",
         check=lambda case: fairness.check(
             case.history,
@@ -289,113 +339,152 @@ _RECORDS = (
             margin_s=case.options.overtaking_s_min,
             recovery_ns=case.exemptions.recovery_ns,
         ),
-        severity=Severity.AVAILABILITY,
-        family=Family.FAIRNESS,
-        rank=UNRANKED,
+        severity=Severity.AVAILABILITY, family=Family.FAIRNESS, subject=Subject.LOCK, rank=UNRANKED,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=True, by_tokens=True, by_clocks=False,
+        unless=lambda promises: None if promises.fair else "the lock does not promise to serve waiters in order",
+        symptoms={None: Symptom.FORGOTTEN_CALL}, unprovable=NOT_COVERED,
+        chances=None, audited=AuditColumn.OTHER, published=None,
+        title="waiters take turns", bug="waiter overtaken",
         description="No waiter was overtaken by a client that clearly started waiting later.",
         harm="a waiter was overtaken",
         meaning=("Waiters should get the lock in turn. Here later clients were served first, so a waiter can starve.",),
-        one_holder=True,
-        by_tokens=True,
-        unless=lambda promises: None if promises.fair else "the lock does not promise to serve waiters in order",
+        counts=("{judged waiter}",),
     ),
-    Claim(
+    ClaimRecord(
         name="beliefs",
         check=lambda case: believed_overlaps.check(case.history, case.narrator),
-        severity=Severity.SAFETY,
-        family=Family.INFORMATION,
-        rank=UNRANKED,
+        severity=Severity.SAFETY, family=Family.INFORMATION, subject=Subject.LOCK, rank=UNRANKED,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=True, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable="the claim only counts overlaps, and is never violated",
+        chances=None, audited=AuditColumn.OTHER, published=None,
+        title="beliefs", bug="beliefs failed",
         description="How often two clients believed at once that they held the lock, through no fault of the service.",
         harm="two clients believed that they held the lock",
-        one_holder=True,
+        meaning=(),
+        counts=("{judged grant}", "{overlaps overlap} of beliefs, for {seconds} s in all"),
     ),
-    Claim(
+    ClaimRecord(
         name="available",
         check=_available,
-        severity=Severity.AVAILABILITY,
-        family=Family.LIVENESS,
-        rank=6,
+        severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=6,
+        for_histories=False, for_libraries=True, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms=dict.fromkeys(("free-key", SLEEPING_WAITER, "stuck"), Symptom.LINGERING_GRANT),
+        unprovable=NOT_COVERED,
+        chances=None, audited=AuditColumn.SERVES, published=PublishedColumn.FREE_LOCK,
+        title="a free lock can be taken", bug="stuck lock",
         description="No acquire was refused, or timed out, while the lock was certainly free.",
         harm="a free lock could not be acquired",
         meaning=("A free lock must be available. Here no client held it, yet an acquire failed.",),
+        counts=("{judged acquire}", "{in_vain} of them failed or waited"),
     ),
-    Claim(
+    ClaimRecord(
         name="told",
         check=lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator, case.time)),
-        severity=Severity.SAFETY,
-        family=Family.ANSWERS,
-        rank=7,
+        severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.CALL, rank=7,
+        for_histories=False, for_libraries=True, at_once=False,
+        one_holder=True, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={None: Symptom.WRONG_ANSWER}, unprovable=NOT_COVERED,
+        chances=LOST_LOCK, audited=AuditColumn.ANSWERS, published=PublishedColumn.LOSS,
+        title="a lost lock is noticed", bug="unnoticed loss",
         description="No holder that had lost its lock was told that it still held it.",
         harm="a client was told that it held a lock that it had lost",
         meaning=("A client that has lost its lock keeps working until it finds out. Here it was never told.",),
-        one_holder=True,
+        counts=("{judged answer} to holders",),
     ),
-    Claim(
+    ClaimRecord(
         name="answers",
         check=lambda case: case.exemptions.judge(
             partial(release_answers.check, case.history, case.narrator, case.exemptions)
         ),
-        severity=Severity.SAFETY,
-        family=Family.ANSWERS,
-        rank=9,
+        severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.CALL, rank=9,
+        for_histories=False, for_libraries=True, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={None: Symptom.WRONG_ANSWER}, unprovable=NOT_COVERED,
+        chances=None, audited=AuditColumn.ANSWERS, published=PublishedColumn.RELEASE,
+        title="return values are true", bug="wrong answer",
         description="The results of releases and status queries were correct.",
         harm="a client got a wrong answer about its lock",
+        meaning=(),
+        counts=("{judged answer}",),
     ),
-    Claim(
+    ClaimRecord(
         name="timely",
         check=lambda case: case.time.judge(partial(acquire_timeouts.check, case.history, case.narrator)),
-        severity=Severity.AVAILABILITY,
-        family=Family.ANSWERS,
-        rank=10,
+        severity=Severity.AVAILABILITY, family=Family.ANSWERS, subject=Subject.CALL, rank=10,
+        for_histories=False, for_libraries=True, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={None: Symptom.MISTIMED_WAIT}, unprovable=NOT_COVERED,
+        chances=None, audited=AuditColumn.OTHER, published=PublishedColumn.WAIT,
+        title="acquire keeps its timeout", bug="timeout ignored",
         description="Every acquire returned within its wait limit, and none gave up early.",
         harm="an acquire ignored its wait limit",
+        meaning=(),
+        counts=("{judged acquire}", "the slowest overran its wait by {latest_s} s"),
     ),
-    Claim(
+    ClaimRecord(
         name="errors",
         check=lambda case: case.time.judge(partial(unexpected_exceptions.check, case.history, case.narrator)),
-        severity=Severity.AVAILABILITY,
-        family=Family.ANSWERS,
-        rank=UNRANKED,
+        severity=Severity.AVAILABILITY, family=Family.ANSWERS, subject=Subject.CALL, rank=UNRANKED,
+        for_histories=False, for_libraries=True, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable=NOT_COVERED,
+        chances=None, audited=AuditColumn.OTHER, published=None,
+        title="no exception without a fault", bug="unexpected exception",
         description="No call raised an exception that neither a fault explains nor the adapter declares.",
         harm="a call raised an exception without a fault",
         meaning=("While its servers and network are healthy, a lock should work. Here a call raised an exception.",),
+        counts=("{judged call}",),
     ),
-    Claim(
+    ClaimRecord(
         name="protects",
         check=lambda case: lost_updates.check(
             case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive
         ),
-        severity=Severity.SAFETY,
-        family=Family.DATA,
-        rank=4,
+        severity=Severity.SAFETY, family=Family.DATA, subject=Subject.LOCK, rank=4,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=True, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable=NOT_COVERED,
+        chances=None, audited=AuditColumn.OTHER, published=PublishedColumn.ONE_HOLDER,
+        title="no update is lost", bug="lost update",
         description="No update made under the lock was lost, even on a resource that does not check fencing tokens.",
         harm="an update made under the lock was lost",
         meaning=(
             "The lock exists to prevent lost updates. Here an update was lost, although its holder behaved correctly.",
         ),
-        one_holder=True,
+        counts=("{judged write}", "{by_holders_past_their_lease update} lost to holders past their lease"),
     ),
-    Claim(
-        name=asserted.CLAIM,
+    ClaimRecord(
+        name="asserted",
         check=lambda case: asserted.check(case.history, case.narrator),
-        severity=Severity.SAFETY,
-        family=Family.ANSWERS,
-        rank=UNRANKED,
+        severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.LOCK, rank=UNRANKED,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable="the claim depends on what the scenario expects of its steps",
+        chances=None, audited=AuditColumn.OTHER, published=None,
+        title="steps end as expected", bug="unexpected result",
         description="Every step with `expect` had the expected result.",
         harm="a step did not have its expected result",
         meaning=("The scenario states what a correct lock answers at this step. Here the answer differed.",),
+        counts=("{judged step}",),
     ),
-    Claim(
-        name=log_messages.CLAIM,
+    ClaimRecord(
+        name="logs",
         check=lambda case: log_messages.check(case.history.events, case.timeline),
-        severity=Severity.AVAILABILITY,
-        family=Family.LOGS,
-        rank=UNRANKED,
+        severity=Severity.AVAILABILITY, family=Family.LOGS, subject=Subject.NODE, rank=UNRANKED,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable="the claim depends on the nodes' logs, which are not part of the history",
+        chances=None, audited=AuditColumn.OTHER, published=None,
+        title="no declared error is logged", bug="logged error",
         description="No node logged a line that matches `fail_on_log`.",
         harm="a node logged an error",
         meaning=("The service declares this line to be a failure, even if no client has noticed one yet.",),
+        counts=("{judged line}",),
     ),
-    Claim(
+    ClaimRecord(
         name=COVERAGE,
         check=lambda case: coverage.check(
             case.found,
@@ -405,28 +494,38 @@ _RECORDS = (
                 case.found, case.history.operations, case.history.events, case.timeline, case.options
             ),
         ),
-        severity=Severity.SAFETY,
-        family=Family.INFORMATION,
-        rank=UNRANKED,
+        severity=Severity.SAFETY, family=Family.INFORMATION, subject=Subject.LOCK, rank=UNRANKED,
+        for_histories=False, for_libraries=False, at_once=False,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable="the claim only counts what the run exercised",
+        chances=None, audited=AuditColumn.OTHER, published=None,
+        title="coverage", bug="coverage failed",
         description="The run reached its scenario's minimums.",
         harm="too little was tested",
+        meaning=(),
+        counts=("{judged case}",),
     ),
-    Claim(
+    ClaimRecord(
         name="alone",
         check=lambda case: sole_holder.check(
             case.history, case.narrator, case.exemptions.strict, case.promises.permits
         ),
-        severity=Severity.SAFETY,
-        family=Family.EXCLUSION,
-        rank=0,
+        severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=0,
+        for_histories=False, for_libraries=False, at_once=True,
+        one_holder=False, by_tokens=False, by_clocks=False, unless=None,
+        symptoms={}, unprovable=NOT_COVERED,
+        chances=ONE_HOLDER, audited=AuditColumn.ONE_HOLDER, published=None,
+        title="one program at a time", bug="two holders",
         description="No two programs relied on the same lock at once, whatever the cause.",
         harm="two programs relied on the lock at once",
         meaning=(
             "The holder of a lock may change what it protects, and relies on no other program doing so.",
             "Here two programs relied on the same lock at once.",
         ),
+        counts=("{judged grant}", "{within_clock_error overlap} within the clocks' error"),
     ),
 )
+# fmt: on
 
 CATALOG = {claim.name: claim for claim in _RECORDS}
 
@@ -453,7 +552,10 @@ BY_TOKENS = tuple(claim.name for claim in _RECORDS if claim.by_tokens)
 OF_ONE_HOLDER = tuple(claim.name for claim in _RECORDS if claim.one_holder)
 
 #: The claims about what a node did, whatever its clients saw.
-OF_NODES = (node_exits.CLAIM, log_messages.CLAIM)
+OF_NODES = tuple(claim.name for claim in _RECORDS if claim.subject is Subject.NODE)
+
+#: The claims that one call violates by its own answer. They judge only how a library reports to its caller.
+OF_ONE_CALL = tuple(claim.name for claim in _RECORDS if claim.subject is Subject.CALL)
 
 #: Claims about locks that several clients may hold at once.
 OF_SEVERAL = tuple(name for name in EXCLUSION if missing(name, Promises()))

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 
 import msgspec
 
 from checker.explain.finding_messages import FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import Exemptions
+from checker.faults.known_limits import Symptom
 from checker.history import History
 from checker.options import Options
 from checker.promises import Promises
@@ -42,6 +43,35 @@ class Family(StrEnum):
     INFORMATION = "information"  # never `invalid`, whatever the service does
 
 
+class Subject(Enum):
+    """What a claim is about."""
+
+    LOCK = auto()  # what several calls show together
+    CALL = auto()  # the answer of one call
+    NODE = auto()  # what a node did, whatever its clients saw
+
+
+class AuditColumn(Enum):
+    """The columns of an audit's table of faults. Statements store their names, so those cannot change."""
+
+    ONE_HOLDER = "one holder"
+    TOKENS = "tokens grow"
+    ANSWERS = "true answers"
+    SERVES = "serves again"
+    OTHER = "other checks"
+
+
+class PublishedColumn(Enum):
+    """The columns of the first table of the published findings."""
+
+    ONE_HOLDER = "One holder"
+    TOKENS = "Tokens increase"
+    LOSS = "Loss is reported"
+    FREE_LOCK = "Free lock is granted"
+    RELEASE = "Release is truthful"
+    WAIT = "Wait limit is kept"
+
+
 class Case(msgspec.Struct, frozen=True):
     """The input of every claim: the recorded history, a copy with unknown outcomes resolved, and derived data."""
 
@@ -63,7 +93,7 @@ class Case(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
-    """Everything that the checker and the reports know about one claim.
+    """What programs can rely on about one claim. The catalog has a `ClaimRecord` of each.
 
     - `check` decides it.
     - `rank` orders violations for explanation, lowest first. Finding IDs depend on it, so released ranks never change.
@@ -98,3 +128,40 @@ class Claim:
                 " instead"
             )
         return self.unless(promises) if self.unless else None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClaimRecord(Claim):
+    """Everything that the checker and the reports know about one claim.
+
+    No field has a default: other modules derive their lists from the records, and a claim that was left out of one
+    would go unnoticed. The fields are not in `Claim`, because its constructor is released.
+    """
+
+    meaning: tuple[str, ...]
+    one_holder: bool
+    by_tokens: bool
+    unless: Callable[[Promises], str | None] | None
+    by_clocks: bool
+
+    subject: Subject
+    #: Whether it is checked by default: for any history, which may have no nemesis events, and for a library.
+    for_histories: bool
+    for_libraries: bool
+    #: Whether a report may describe two grants that its finding cites as held at once.
+    at_once: bool
+    #: What a known limit must allow in order to excuse a finding, by the finding's kind. None stands for any kind.
+    symptoms: Mapping[str | None, Symptom]
+    #: Why a certificate never proves it; None if the verifier knows it.
+    unprovable: str | None
+    #: The guarantee of `checker.chance_counts` whose wrong answers it reports, if any.
+    chances: str | None
+    audited: AuditColumn
+    #: None if the published findings have no column for it.
+    published: PublishedColumn | None
+    #: What users read: what is checked, and the name of a bug that violates it.
+    title: str
+    bug: str
+    #: What it counts as `judged`, then remarks. `{name}` is one of its numbers, and `{name noun}` counts a noun. A
+    #: phrase is left out if its first number is zero or was not recorded.
+    counts: tuple[str, ...]

@@ -27,7 +27,7 @@ import checker
 from checker import chance_counts
 from checker.chance_counts import ONE_HOLDER, TOKENS, Chances, Count, FaultCounts
 from checker.claims.catalog import of_family
-from checker.claims.claim import Family
+from checker.claims.claim import AuditColumn, Family
 from checker.claims.coverage import FAULT_KINDS
 from checker.history import HistoryError
 from checker.verdict import ClaimResult, Fault, Verdict
@@ -57,14 +57,9 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, read
 from fencepost.stored_results import results_of
 
-# Statements store the names of the columns, so they cannot change.
-OTHER_CHECKS, SERVES = "other checks", "serves again"
+OTHER_CHECKS, SERVES = AuditColumn.OTHER.value, AuditColumn.SERVES.value
 COLUMNS: Mapping[str, Sequence[str]] = {
-    ONE_HOLDER: of_family(Family.EXCLUSION),
-    TOKENS: ("fencing",),
-    "true answers": ("linearizable", "told", "answers"),
-    SERVES: of_family(Family.LIVENESS),
-    OTHER_CHECKS: (),
+    column.value: [name for name, claim in checker.CATALOG.items() if claim.audited is column] for column in AuditColumn
 }
 #: The version of these rules. Under earlier ones, every fault of a run shares its passes; see `FaultTable.as_stated`.
 RULES = 3

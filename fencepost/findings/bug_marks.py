@@ -11,15 +11,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
-from checker.claims import acquire_timeouts, fencing, lost_lock, release_answers, unexpected_exceptions
+from checker.claims import acquire_timeouts, fencing
+from checker.claims.catalog import OF_ONE_CALL
 from checker.error_reasons import Reason
 from checker.faults.traits import Effect, traits
 from checker.run_warnings import message_kind
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.blame import Blame
 
-#: The claims that one call violates by its own answer.
-OF_ONE_CALL = (lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM)
 #: The weakness of every bug that a search finds after a fault.
 RANDOM_FAULTS = "random faults"
 #: Which write a cluster loses is chance, and any bug can make its replicas diverge. A renewal is lost

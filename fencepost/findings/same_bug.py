@@ -18,11 +18,11 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from checker.claims import log_messages
-from checker.claims.catalog import EXCLUSION, OF_NODES
+from checker.claims.catalog import EXCLUSION, OF_NODES, OF_ONE_CALL
 from checker.severity import is_safety
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
-from fencepost.findings.bug_marks import OF_ONE_CALL, RANDOM_FAULTS, Basis, Mark, of_diagnosis
+from fencepost.findings.bug_marks import RANDOM_FAULTS, Basis, Mark, of_diagnosis
 from fencepost.report.bug_entry import BugEntry
 
 UNSAFE = "unsafe"

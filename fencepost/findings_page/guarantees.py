@@ -6,18 +6,16 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
+from checker import CATALOG
+from checker.claims.claim import PublishedColumn
 from fencepost.findings_page.facts import Entry, Library, violated
 from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
 from fencepost.locktest.results.result import State
 
+_LIBRARIES_FIRST = sorted(CATALOG.values(), key=lambda claim: not claim.for_libraries)
 #: Each column's claims. The first is the one that `fencepost test` judges for an ordinary lock.
 COLUMNS = {
-    "One holder": ("mutual-exclusion", "permits", "read-write", "protects"),
-    "Tokens increase": ("fencing", "resource"),
-    "Loss is reported": ("told",),
-    "Free lock is granted": ("available", "recovery"),
-    "Release is truthful": ("answers",),
-    "Wait limit is kept": ("timely",),
+    column.value: [claim.name for claim in _LIBRARIES_FIRST if claim.published is column] for column in PublishedColumn
 }
 #: A violation without an entry has no control and no promise behind it, so it is not published.
 _WORDS = {State.BROKEN: "-", State.NOT_PROMISED: "-"}

@@ -8,6 +8,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from checker.claims.claim import PublishedColumn
 from fencepost.findings_page import guarantees
 from fencepost.findings_page.facts import Entry, Facts, Kind, violated
 from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
@@ -52,11 +53,15 @@ other than those named were not tested. Workarounds follow from the control or f
 for in a snapshot of GitHub's issues; tooz and etcd3gw use Launchpad, which was not searched.
 """
 
+_HEADINGS = {
+    "two holders": (PublishedColumn.ONE_HOLDER, PublishedColumn.TOKENS, PublishedColumn.LOSS),
+    "a free lock is unavailable": (PublishedColumn.FREE_LOCK,),
+    "wrong answers and missed timeouts": (PublishedColumn.RELEASE, PublishedColumn.WAIT),
+}
 #: The headings of bugs, most severe first, and the claims that belong under each.
 SEVERITIES = {
-    "two holders": ("mutual-exclusion", "permits", "read-write", "protects", "fencing", "resource", "told"),
-    "a free lock is unavailable": ("available", "recovery"),
-    "wrong answers and missed timeouts": ("answers", "timely"),
+    heading: [claim for column in columns for claim in guarantees.COLUMNS[column.value]]
+    for heading, columns in _HEADINGS.items()
 }
 FOUND_BY = {"script": "script", "search": "search", "both": "script and search", "test": "`fencepost test`"}
 

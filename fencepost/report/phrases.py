@@ -6,6 +6,7 @@ import math
 from collections.abc import Sequence
 
 from checker.claims import asserted
+from checker.claims.catalog import CATALOG
 from checker.service.outages import OUTAGE
 from checker.severity import is_safety
 from checker.timeline import NANOSECONDS
@@ -20,7 +21,7 @@ from fencepost.report.history_view import HistoryView
 
 NO_FAULT, NO_TIME = "no fault was active", "at a moment that the history does not show"
 #: The claims that are violated when two clients hold one lock.
-_AT_ONCE = frozenset({"alone", "mutual-exclusion", "read-write", "fencing", "linearizable"})
+_AT_ONCE = frozenset(name for name, claim in CATALOG.items() if claim.at_once)
 
 
 def format_seconds(ns: int) -> str:

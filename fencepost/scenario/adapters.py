@@ -13,18 +13,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import workloads
-from checker import DEFAULT_CLAIMS, PromiseError, Promises
+from checker import CATALOG, DEFAULT_CLAIMS, PromiseError, Promises
 from checker.claims import (
     acquire_timeouts,
-    availability,
-    fencing,
-    guarded_resource,
     lost_lock,
-    mutual_exclusion,
-    read_write,
-    release_answers,
-    semaphore_permits,
-    unexpected_exceptions,
 )
 from checker.claims.catalog import missing
 from cluster import systems, venvs
@@ -294,11 +286,7 @@ def _with_stored_wheels(found: Adapter) -> Adapter:
 
 
 #: The claims checked for a library. Replies are judged separately, because many releases do not report a lost lock.
-CLAIMS = (
-    *(mutual_exclusion.CLAIM, semaphore_permits.CLAIM, read_write.CLAIM, fencing.CLAIM, guarded_resource.CLAIM),
-    *(availability.CLAIM, lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM),
-    unexpected_exceptions.CLAIM,
-)
+CLAIMS = tuple(name for name, claim in CATALOG.items() if claim.for_libraries)
 
 
 def why_inapplicable(claim: str, found: Adapter, declared: Promises) -> str | None:

@@ -11,14 +11,10 @@ import shutil
 from collections.abc import Collection
 from pathlib import Path
 
-from checker.claims import acquire_timeouts, lost_lock, release_answers, unexpected_exceptions
-from checker.claims.catalog import OF_NODES
+from checker.claims.catalog import OF_NODES, OF_ONE_CALL
 from checker.faults.traits import traits
 from cluster.registry import is_own
 from fencepost.scenario import Scenario
-
-#: These claims judge only how a library reports to its caller.
-_OF_CLIENTS = frozenset([acquire_timeouts.CLAIM, lost_lock.CLAIM, release_answers.CLAIM, unexpected_exceptions.CLAIM])
 
 
 def may_explain(scenario: Scenario, violated: Collection[str]) -> bool:
@@ -30,7 +26,7 @@ def may_explain(scenario: Scenario, violated: Collection[str]) -> bool:
         return True
     is_under_test = scenario.deployment is not None or is_own(scenario.system) or "/" in (scenario.server_version or "")
     was_hit = any(traits(fault.fault).group != "clients" for fault in scenario.nemesis)
-    return (is_under_test or was_hit) and not _OF_CLIENTS.issuperset(violated)
+    return (is_under_test or was_hit) and not set(OF_ONE_CALL).issuperset(violated)
 
 
 def discard_in_store(store: Path) -> None:

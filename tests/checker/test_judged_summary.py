@@ -2,13 +2,8 @@
 
 import pytest
 
-from checker import COVERAGE, Verdict, judged_summary
-from checker.claims.catalog import CATALOG
+from checker import Verdict, judged_summary
 from checker.verdict import ClaimResult
-
-
-def test_every_claim_has_words():
-    assert set(judged_summary.PHRASES) == set(CATALOG) - {COVERAGE}
 
 
 @pytest.mark.parametrize(
