@@ -1,4 +1,7 @@
-"""The checker's entry points: `check` for a history in memory, `check_file` for a file, and `precedence_graph`."""
+"""The checker's entry points: `check` for a history in memory, `check_file` for a file, and `precedence_graph`.
+
+Every program that imports `checker` imports this module, so the functions import the rules that they apply.
+"""
 
 from __future__ import annotations
 
@@ -10,41 +13,25 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from checker import run_warnings
-from checker.chances import counting, verdicts
-from checker.chances.occasions import Occasions
-from checker.claims import (
-    client_exits,
-    coverage,
-    coverage_floor,
-    fencing,
-    log_messages,
-    node_exits,
-    replica_digests,
-    unexpected_exceptions,
-)
+from checker.claims import coverage
 from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
 from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
-from checker.excuses import Excuses
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, shortened
-from checker.faults import unseen_syncs
-from checker.faults.disturbed_time import DisturbedTime
-from checker.faults.exemptions import Exemptions
 from checker.faults.fault_scope import nanoseconds
 from checker.faults.known_limits import STATE_LOSSES, declaration
 from checker.history import Event, History, Operation, paused_collector, read
-from checker.lock import overlaps, precedence
 from checker.operations import LOST
 from checker.options import Options, OptionsError
 from checker.promises import EVERYTHING, Promises, seen_in
-from checker.service.judge import with_outages
 from checker.timeline import Timeline
 from checker.unknown_outcomes import Settled, settle
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 
 if TYPE_CHECKING:
     import networkx as nx
+
+    from checker.faults.exemptions import Exemptions
 
 _CHECKS = {claim.name: claim.check for claim in CATALOG.values()}
 
@@ -70,6 +57,21 @@ def check(
     With `options.coverage` or `options.plan`, the claim `coverage` is checked too. Raises OptionsError for an unknown
     claim or minimum, and HistoryError for malformed events.
     """
+    from checker import run_warnings
+    from checker.chances import counting, verdicts
+    from checker.claims import (
+        client_exits,
+        coverage_floor,
+        log_messages,
+        node_exits,
+        replica_digests,
+        unexpected_exceptions,
+    )
+    from checker.excuses import Excuses
+    from checker.faults import unseen_syncs
+    from checker.faults.disturbed_time import DisturbedTime
+    from checker.service.judge import with_outages
+
     started = time.perf_counter()
     options = options or Options()
     wanted = _wanted(claims, options)
@@ -137,6 +139,8 @@ def check(
 
 def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: Options) -> Exemptions:
     """Return the lock's promises and the fault exemptions that `check` applies to these operations."""
+    from checker.faults.exemptions import Exemptions
+
     timeline = replace(timeline, nodes=timeline.nodes or options.nodes)
     promises = options.promises or seen_in(operations)
     return Exemptions(
@@ -156,6 +160,9 @@ def precedence_graph(history: History | Iterable[Event], options: Options | None
 
     Raises HistoryError for malformed events, and OptionsError for a lock that several clients may hold at once.
     """
+    from checker.claims import fencing
+    from checker.lock import overlaps, precedence
+
     options = options or Options()
     if not isinstance(history, History):
         history = History.of(history)
@@ -310,6 +317,8 @@ def _check_columns(
     except OSError:
         return None
     # Loading numpy takes longer than checking a short history.
+    from checker.chances import counting
+    from checker.chances.occasions import Occasions
     from checker.columns import claims as column_claims
     from checker.columns import near_faults
     from checker.columns.reader import read_columns

@@ -4,44 +4,47 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
+from checker import claims
 from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS
-from checker.claims import (
-    acquire_timeouts,
-    asserted,
-    availability,
-    believed_overlaps,
-    client_exits,
-    coverage,
-    coverage_floor,
-    fairness,
-    fencing,
-    ghost_locks,
-    guarded_resource,
-    leases,
-    linearizable,
-    log_messages,
-    lost_lock,
-    lost_updates,
-    mutual_exclusion,
-    node_exits,
-    progress,
-    reacquire_after_heal,
-    read_write,
-    recovery,
-    release_answers,
-    renewing_checks,
-    replica_agreement,
-    semaphore_permits,
-    sole_holder,
-    unexpected_exceptions,
-)
 from checker.claims.claim import AuditColumn, Case, ClaimRecord, Family, PublishedColumn, Severity, Subject
 from checker.faults.known_limits import Symptom
 from checker.faults.threats import SLEEPING_WAITER
-from checker.lock import overlaps
 from checker.promises import Promises
 from checker.verdict import COVERAGE, ClaimResult
+
+if TYPE_CHECKING:  # `claims` imports each on first use
+    from checker.claims import (  # noqa: F401
+        acquire_timeouts,
+        asserted,
+        availability,
+        believed_overlaps,
+        client_exits,
+        coverage,
+        coverage_floor,
+        fairness,
+        fencing,
+        ghost_locks,
+        guarded_resource,
+        leases,
+        linearizable,
+        log_messages,
+        lost_lock,
+        lost_updates,
+        mutual_exclusion,
+        node_exits,
+        progress,
+        reacquire_after_heal,
+        read_write,
+        recovery,
+        release_answers,
+        renewing_checks,
+        replica_agreement,
+        semaphore_permits,
+        sole_holder,
+        unexpected_exceptions,
+    )
 
 #: The rank of claims that are explained last, in the order in which the results list them.
 UNRANKED = 100
@@ -63,8 +66,10 @@ MEANING_WITHOUT_LEASE = ("Until the holder releases the lock, no other client ma
 
 
 def _mutual_exclusion(case: Case) -> ClaimResult:
-    checks = renewing_checks.RenewingChecks(case.settled.history, case.timeline, case.promises)
-    claim, history, ordered = mutual_exclusion, checks.history, case.promises.tokens != "none"
+    from checker.lock import overlaps
+
+    checks = claims.renewing_checks.RenewingChecks(case.settled.history, case.timeline, case.promises)
+    claim, history, ordered = claims.mutual_exclusion, checks.history, case.promises.tokens != "none"
     timeline = case.exemptions.overlap_timeline
     decide = partial(claim.check, history, case.narrator, timeline, ordered=ordered, prefilter=case.prefilter)
     found = partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
@@ -75,28 +80,30 @@ def _mutual_exclusion(case: Case) -> ClaimResult:
 
 def _recovery(case: Case) -> ClaimResult:
     options = case.options
-    result = recovery.check(
+    result = claims.recovery.check(
         case.timeline,
         seconds_max=options.recovery_s_max,
         leader_changes_max=options.leader_changes_max,
-        accounted_for=recovery.accounted_for(case.history, case.timeline) if options.across_keys else None,
+        accounted_for=claims.recovery.accounted_for(case.history, case.timeline) if options.across_keys else None,
     )
     # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
-    if availability.CLAIM not in case.wanted:
+    if claims.availability.CLAIM not in case.wanted:
         only_granted = "ghosts" in case.wanted
-        keys = list(reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted=only_granted))
-        add = partial(reacquire_after_heal.add, result, recovery.CLAIM, case.history, case.narrator)
+        keys = list(
+            claims.reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted=only_granted)
+        )
+        add = partial(claims.reacquire_after_heal.add, result, claims.recovery.CLAIM, case.history, case.narrator)
         result = case.time.judge(partial(add, options=options, keys=keys))
     return result
 
 
 def _available(case: Case) -> ClaimResult:
-    return case.time.judge(partial(availability.check, case.history, case.narrator, options=case.options))
+    return case.time.judge(partial(claims.availability.check, case.history, case.narrator, options=case.options))
 
 
 def _progress(case: Case) -> ClaimResult:
     return case.time.judge(
-        partial(progress.check, case.history, case.narrator, seconds_max=case.options.progress_s_max)
+        partial(claims.progress.check, case.history, case.narrator, seconds_max=case.options.progress_s_max)
     )
 
 
@@ -110,7 +117,7 @@ def _unfenced(promises: Promises) -> str | None:
 _RECORDS = (
     ClaimRecord(
         name="linearizable",
-        check=lambda case: linearizable.check(
+        check=lambda case: claims.linearizable.check(
             case.settled.history,
             case.narrator,
             tokens_span_keys=case.options.tokens_span_keys,
@@ -146,7 +153,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="permits",
-        check=lambda case: semaphore_permits.check(case.settled.history, case.narrator, case.exemptions),
+        check=lambda case: claims.semaphore_permits.check(case.settled.history, case.narrator, case.exemptions),
         severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=2,
         for_histories=False, for_libraries=True, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=True,
@@ -164,7 +171,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="read-write",
-        check=lambda case: read_write.check(case.settled.history, case.narrator, case.exemptions),
+        check=lambda case: claims.read_write.check(case.settled.history, case.narrator, case.exemptions),
         severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=3,
         for_histories=False, for_libraries=True, at_once=True,
         one_holder=False, by_tokens=False, by_clocks=True,
@@ -182,7 +189,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="fencing",
-        check=lambda case: fencing.check(
+        check=lambda case: claims.fencing.check(
             case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys, prefilter=case.prefilter
         ),
         severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=11,
@@ -201,7 +208,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="resource",
-        check=lambda case: guarded_resource.check(case.history, case.narrator),
+        check=lambda case: claims.guarded_resource.check(case.history, case.narrator),
         severity=Severity.SAFETY, family=Family.DATA, subject=Subject.LOCK, rank=5,
         for_histories=True, for_libraries=True, at_once=False,
         one_holder=True, by_tokens=False, by_clocks=False,
@@ -223,7 +230,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="leases",
-        check=lambda case: leases.check(
+        check=lambda case: claims.leases.check(
             case.settled.history,
             case.narrator,
             case.timeline,
@@ -243,7 +250,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="ghosts",
-        check=lambda case: ghost_locks.check(case.history, case.narrator, case.time),
+        check=lambda case: claims.ghost_locks.check(case.history, case.narrator, case.time),
         severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=12,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
@@ -257,7 +264,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="agreement",
-        check=lambda case: replica_agreement.check(
+        check=lambda case: claims.replica_agreement.check(
             case.history,
             case.narrator,
             case.timeline,
@@ -293,8 +300,8 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="crashes",
-        check=lambda case: client_exits.add(
-            node_exits.check(case.history.events, case.timeline, case.options.recovery_s_max),
+        check=lambda case: claims.client_exits.add(
+            claims.node_exits.check(case.history.events, case.timeline, case.options.recovery_s_max),
             case.history,
             case.exemptions,
         ),
@@ -332,7 +339,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="order",
-        check=lambda case: fairness.check(
+        check=lambda case: claims.fairness.check(
             case.history,
             case.narrator,
             case.timeline,
@@ -353,7 +360,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="beliefs",
-        check=lambda case: believed_overlaps.check(case.history, case.narrator),
+        check=lambda case: claims.believed_overlaps.check(case.history, case.narrator),
         severity=Severity.SAFETY, family=Family.INFORMATION, subject=Subject.LOCK, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=True, by_tokens=False, by_clocks=False, unless=None,
@@ -382,7 +389,9 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="told",
-        check=lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator, case.time)),
+        check=lambda case: case.exemptions.judge(
+            partial(claims.lost_lock.check, case.history, case.narrator, case.time)
+        ),
         severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.CALL, rank=7,
         for_histories=False, for_libraries=True, at_once=False,
         one_holder=True, by_tokens=False, by_clocks=False, unless=None,
@@ -397,7 +406,7 @@ _RECORDS = (
     ClaimRecord(
         name="answers",
         check=lambda case: case.exemptions.judge(
-            partial(release_answers.check, case.history, case.narrator, case.exemptions)
+            partial(claims.release_answers.check, case.history, case.narrator, case.exemptions)
         ),
         severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.CALL, rank=9,
         for_histories=False, for_libraries=True, at_once=False,
@@ -412,7 +421,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="timely",
-        check=lambda case: case.time.judge(partial(acquire_timeouts.check, case.history, case.narrator)),
+        check=lambda case: case.time.judge(partial(claims.acquire_timeouts.check, case.history, case.narrator)),
         severity=Severity.AVAILABILITY, family=Family.ANSWERS, subject=Subject.CALL, rank=10,
         for_histories=False, for_libraries=True, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
@@ -426,7 +435,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="errors",
-        check=lambda case: case.time.judge(partial(unexpected_exceptions.check, case.history, case.narrator)),
+        check=lambda case: case.time.judge(partial(claims.unexpected_exceptions.check, case.history, case.narrator)),
         severity=Severity.AVAILABILITY, family=Family.ANSWERS, subject=Subject.CALL, rank=UNRANKED,
         for_histories=False, for_libraries=True, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
@@ -440,7 +449,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="protects",
-        check=lambda case: lost_updates.check(
+        check=lambda case: claims.lost_updates.check(
             case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive
         ),
         severity=Severity.SAFETY, family=Family.DATA, subject=Subject.LOCK, rank=4,
@@ -458,7 +467,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="asserted",
-        check=lambda case: asserted.check(case.history, case.narrator),
+        check=lambda case: claims.asserted.check(case.history, case.narrator),
         severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.LOCK, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
@@ -472,7 +481,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="logs",
-        check=lambda case: log_messages.check(case.history.events, case.timeline),
+        check=lambda case: claims.log_messages.check(case.history.events, case.timeline),
         severity=Severity.AVAILABILITY, family=Family.LOGS, subject=Subject.NODE, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
@@ -486,11 +495,11 @@ _RECORDS = (
     ),
     ClaimRecord(
         name=COVERAGE,
-        check=lambda case: coverage.check(
+        check=lambda case: claims.coverage.check(
             case.found,
             case.options.coverage,
             case.timeline,
-            coverage_floor.shortfalls(
+            claims.coverage_floor.shortfalls(
                 case.found, case.history.operations, case.history.events, case.timeline, case.options
             ),
         ),
@@ -507,7 +516,7 @@ _RECORDS = (
     ),
     ClaimRecord(
         name="alone",
-        check=lambda case: sole_holder.check(
+        check=lambda case: claims.sole_holder.check(
             case.history, case.narrator, case.exemptions.strict, case.promises.permits
         ),
         severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=0,

@@ -5,19 +5,22 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from checker.explain.finding_messages import FindingBuilder
-from checker.faults.disturbed_time import DisturbedTime
-from checker.faults.exemptions import Exemptions
 from checker.faults.known_limits import Symptom
 from checker.history import History
 from checker.options import Options
 from checker.promises import Promises
 from checker.timeline import Timeline
-from checker.unknown_outcomes import Settled
 from checker.verdict import ClaimResult
+
+if TYPE_CHECKING:
+    from checker.faults.disturbed_time import DisturbedTime
+    from checker.faults.exemptions import Exemptions
+    from checker.unknown_outcomes import Settled
 
 #: Longer histories are prefiltered, so that the precedence graph is built only for their suspect parts.
 GRAPH_OPERATIONS_MAX = 20_000

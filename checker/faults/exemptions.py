@@ -87,7 +87,7 @@ class Exemptions:
         writes: Mapping[int, Writes] | None = None,
         recovery_ns: int = RECOVERY_NS,
     ) -> None:
-        self.recovery_ns = recovery_ns
+        self.recovery_ns: int = recovery_ns
         self.promises = promises
         self.timeline = timeline
         self._operations = operations
@@ -99,7 +99,8 @@ class Exemptions:
         self._connected = promises.lease == "renewed" or (promises.lease == "session" and not local)
         self._by_grant: dict[int, list[Threat]] = {}
         nests_until = 0 if abandons else OPEN if timeline.final is None else timeline.final
-        self.terms = self.strict = LeaseTerms(clock_error, promises.lease != "ends", nests_until=nests_until)
+        self.strict: LeaseTerms = LeaseTerms(clock_error, promises.lease != "ends", nests_until=nests_until)
+        self.terms: LeaseTerms = self.strict
         if self._connected or set(promises.survives) != set(EVERYTHING) or promises.fsync == "deferred":
             self.terms = self._terms(UNCERTAIN_CAUSES)
 

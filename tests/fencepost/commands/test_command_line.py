@@ -6,12 +6,14 @@ import socket
 import subprocess
 import sys
 
+import msgspec
 import pytest
 import typer
 from typer.testing import CliRunner
 
 import fencepost.commands
 from fencepost.commands import app, command_groups
+from tests.checker import script
 from tests.fencepost import typed_apart
 
 
@@ -34,11 +36,36 @@ def test_help_lists_the_first_commands_and_the_rest_on_request():
     assert CliRunner().invoke(app, ["field", "--help"]).exit_code == 0
 
 
-def test_help_imports_no_command():
+def imported_by(*arguments):
     program = "import sys; from fencepost import cli\ntry: cli.main()\nfinally: print(*sys.modules)"
-    loaded = subprocess.check_output([sys.executable, "-c", program, "--help"], text=True).splitlines()[-1].split()
+    return set(subprocess.check_output([sys.executable, "-c", program, *arguments], text=True).splitlines()[-1].split())
+
+
+def test_help_imports_no_command():
+    loaded = imported_by("--help")
     assert "fencepost.commands.command_groups" in loaded
-    assert not {"checker", "cluster.places", "docker", "networkx", "numpy"} & set(loaded)
+    assert not {"checker", "cluster.places", "docker", "networkx", "numpy"} & loaded
+
+
+SLOW_TO_IMPORT = {"cluster.places", "docker", "jinja2", "networkx", "numpy", "yaml"}
+
+
+def test_checking_a_small_valid_history_imports_no_large_library_and_no_unused_claim(tmp_path):
+    events = script.events("0 acquire a\n0 ok 1\n0 release a 1\n0 ok\n1 acquire a\n1 ok 2")
+    (tmp_path / "history.jsonl").write_bytes(msgspec.json.Encoder().encode_lines(events))
+    loaded = imported_by("check", tmp_path / "history.jsonl")
+    assert "checker.claims.fencing" in loaded
+    assert not {*SLOW_TO_IMPORT, "checker.claims.fairness", "checker.claims.replica_agreement"} & loaded
+
+
+def test_checking_against_a_model_imports_no_rule_about_locks(tmp_path):
+    (tmp_path / "history.edn").write_text(
+        "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}\n"
+    )
+    loaded = imported_by("check", tmp_path / "history.edn", "--model", "register")
+    assert "checker.search" in loaded
+    rules = {"checker.chances", "checker.claims.fencing", "checker.faults.exemptions", "checker.service"}
+    assert not (SLOW_TO_IMPORT | rules) & loaded
 
 
 @pytest.mark.slow
