@@ -33,11 +33,18 @@ def harm_of(problem: str | Finding) -> str:
     return CATALOG[claim].harm if claim in CATALOG else f"{claim} is violated"
 
 
-def headline(violated: Iterable[str | Finding], *, cases: int | None = None, undecided: Iterable[str] = ()) -> str:
+def headline(
+    violated: Iterable[str | Finding],
+    *,
+    cases: int | None = None,
+    undecided: Iterable[str] = (),
+    noun: str = "safety violation",
+) -> str:
     """Return one line on severity: "unsafe: two clients held the lock", or "no safety violation in 89 cases".
 
     `violated` has a finding or a claim's name for each reported problem. `cases` is the number of cases that were
-    judged. `undecided` names the claims without a verdict; those about safety qualify "no safety violation".
+    judged. `undecided` names the claims without a verdict; those about safety qualify "no safety violation". `noun` is
+    what the further safety problems are counted as.
     """
     problems = sorted(violated, key=lambda one: worst_first(_claim(one)))
     unsafe = [one for one in problems if is_safety(_claim(one))]
@@ -48,7 +55,7 @@ def headline(violated: Iterable[str | Finding], *, cases: int | None = None, und
         if isinstance(unsafe[0], Finding):
             parts[0] = unseen_syncs.with_caveat(parts[0], unsafe[0])
         if len(unsafe) > 1:
-            parts.append(_count(len(unsafe) - 1, "more safety violation"))
+            parts.append(_count(len(unsafe) - 1, f"more {noun}"))
     else:
         parts = ["no safety violation" + ("" if cases is None else f" in {_count(cases, 'case')}")]
         if open_claims := sorted(filter(is_safety, dict.fromkeys(undecided)), key=rank):
@@ -72,7 +79,9 @@ def headline_of(results: Results) -> str:
         next((one for one in results.claims[name].findings if one.verdict is Verdict.INVALID), None) or name
         for name in results.violated
     ]
-    return headline(violated, undecided=(name for name, one in verdicts.items() if one is Verdict.UNKNOWN))
+    undecided = (name for name, one in verdicts.items() if one is Verdict.UNKNOWN)
+    # One wrong answer can fail several checks.
+    return headline(violated, undecided=undecided, noun="failed safety check")
 
 
 def _claim(problem: str | Finding) -> str:

@@ -102,8 +102,9 @@ def with_adapter_names(text: str) -> str:
 
 
 def _failed_acquires(found: re.Match[str]) -> str:
-    seconds = f"{float(found[2]) - float(found[1]):.1f}"
-    return "an acquire failed" if seconds == "0.0" else f"no acquire succeeded for {seconds} s"
+    seconds = float(found[2]) - float(found[1])
+    # Less than a second is the length of a call, and says nothing about how long the lock was stuck.
+    return "an acquire failed" if seconds < 1 else f"no acquire succeeded for {seconds:.1f} s"
 
 
 def capitalized(text: str) -> str:

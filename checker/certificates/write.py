@@ -97,9 +97,9 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     if result.verdict is Verdict.UNKNOWN:
         raise NoProofError("the verdict is unknown")
     if result.verdict is Verdict.NOT_PROMISED:
-        raise NoProofError("the lock does not promise this claim")
+        raise NoProofError("the lock does not promise this")
     if result.verdict is Verdict.NOT_JUDGED:
-        raise NoProofError("the history does not exercise this claim")
+        raise NoProofError("the history has nothing for this check")
     if claim == mutual_exclusion.CLAIM and not _has_tokens(case):
         raise NoProofError("a proof needs tokens, expiring leases and the promise to survive every server fault")
     if result.verdict is Verdict.VALID and result.excused:

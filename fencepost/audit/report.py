@@ -121,9 +121,16 @@ class Audit:
         return [", ".join(listed)] if listed else []
 
     @property
+    def _adapters(self) -> list[str]:
+        """The adapters through which the runs called the lock. A bug may be theirs, and not the audited code's."""
+        folders = (RunFolder(run.entry.folder) for run in self.result.runs if run.entry.folder and not run.planted)
+        return sorted({str(name) for folder in folders if (name := folder.section("library").get("name"))})
+
+    @property
     def facts(self) -> Mapping[str, str | None]:
         return {
             "sha256": self.subject.sha256,
+            **({"adapter": ", ".join(self._adapters)} if self._adapters else {}),
             "baseline": self.baseline or "none",
             "suite, seed": f"{self.summary.name}, {self.seed}",
             "runs": str(len(self.summary.entries)),

@@ -36,7 +36,7 @@ OPERATIONS_MAX = 8
 UNPROVED = (
     "the verdict is unknown",
     "mutual exclusion cannot be proved for histories with nested acquires",
-    "the history does not exercise this claim",
+    "the history has nothing for this check",
     "consecutive tokens across all keys",
     "the history is not linearizable",
 )

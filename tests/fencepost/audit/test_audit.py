@@ -41,7 +41,7 @@ def contents(folder):
 def test_an_audit_has_one_verdict_word_in_its_last_line(audits):
     printed = (audits / "printed").read_text().partition("\nscenario  status")[2]  # after the runs' own output
     assert re.findall(r"\b(?:(?:IN)?VALID|PASSED|WARNED|FAILED)\b", printed) == ["FAILED"]
-    assert printed.splitlines()[-1].startswith("FAILED: release.whl ")
+    assert printed.splitlines()[-1].startswith("FAILED: no run used release.whl")
     untied = json.loads((audits / "good/statement.json").read_text())["predicate"]
     assert (untied["result"], "no run used" in untied["headline"], "passed" in untied["headline"]) == (
         "WARNED",

@@ -48,6 +48,12 @@ def test_a_known_limit_is_listed_once_however_many_faults_showed_it(tmp_path):
     assert EXCLUSION not in audit.page() + str(audit.statement("")["predicate"]["caveats"])
 
 
+def test_the_page_names_the_adapter_above_the_result(tmp_path):
+    audit = audit_of(tmp_path)
+    (tmp_path / "versions.json").write_text(json.dumps({"library": {"name": "billing_lock"}}))
+    assert "billing_lock" in audit.page().partition("<main>")[0]
+
+
 def test_a_bug_is_shown_as_it_was_stored_with_the_replay_of_its_case(tmp_path):
     run = tmp_path / "audit/runs/night/now"
     audit = audit_of(run, Failure(EXCLUSION, None, "", "", ("late",), "cases/late.2", id="f1"))

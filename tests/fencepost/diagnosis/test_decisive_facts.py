@@ -63,9 +63,9 @@ def test_an_exception_of_a_check_names_the_adapter_s_method():
 
 @pytest.mark.parametrize(
     ("lease", "timeout_s", "is_shown"),
-    [("ends", None, True), ("session", None, True), ("session", 12, False), ("never", None, False)],
+    [("ends", None, True), ("session", None, False), ("session", 12, False), ("never", None, False)],
 )
-def test_a_requested_lease_is_shown_only_if_the_lock_may_have_it(lease, timeout_s, is_shown):
+def test_a_requested_lease_is_shown_only_if_the_lock_ends_with_it(lease, timeout_s, is_shown):
     promises = replace(PINNED, lease=lease, session_timeout_s=timeout_s)
     run = history(*(call(client, client, "acquire lease_ms=60000", "ok") for client in (1, 2)))
     finding = finding_of(run, EXCLUSION, promises)

@@ -292,6 +292,7 @@ CLAUSES = {
     # Outages
     "no client held the lock": _is_free,
     "no acquire succeeded for {time}": _no_grant_for,
+    "an acquire failed": lambda run: not run.is_ok(run.cited[-1]),
     rf"(?:clients? ([\d, ]*\d)|the clients of {{nodes}}) failed to ({'|'.join(_TASKS)}) for {{time}}": _kept_failing,
     "no (acquire)() succeeded after healing, from {time} to {time}": _every_call_failed,
     "{call} hung from {time} to {time}": lambda run, noun, *times: _every_call_failed(
