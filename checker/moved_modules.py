@@ -93,6 +93,7 @@ _MOVES = {
     ),
     ("fencepost.locktest.clusters", "fencepost.locktest.planning"): ("cluster_plan",),
     ("fencepost.locktest.sequences", "fencepost.locktest.planning"): ("explorer",),
+    ("fencepost.locktest.running", "fencepost.scenario"): ("fixed_addresses",),
     ("fencepost.locktest", "fencepost.locktest.running"): (
         "case_directories",
         "case_executor",

@@ -151,7 +151,7 @@ def _smallest(plan: Scenario, job: _Job, jobs: int | None, *, may_simulate: bool
         job.say("replaying the original until it fails")
         example = shrink_to_story.new_example(plan, job.claim, job.store, job.until(plan))
     until = job.until(plan, STORY_SHARE if plan.test is None else 1)
-    story = example and shrink_to_story.story_of(plan, example, job.store, until, job.say)
+    story = example and shrink_to_story.story_of(plan, example, job.store, until, job.say, jobs)
     if story:
         run = story.outcome.folder
         rate = f"{story.finding.claim} is violated in {story.rate}{story.doubt}"

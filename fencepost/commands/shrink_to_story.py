@@ -57,14 +57,16 @@ def _example_in(folder: RunFolder, claim: str | None) -> Example | None:
     return None if finding is None else (folder, finding)
 
 
-def story_of(plan: Scenario, example: Example, store: Path, until: float, say: Say) -> Reduced | None:
+def story_of(
+    plan: Scenario, example: Example, store: Path, until: float, say: Say, jobs: int | None = None
+) -> Reduced | None:
     """Return the example's story, whose run is stored as usual. Raises KeyboardInterrupt at a signal before one."""
     folder, finding = example
     if plan.test is not None:  # the file finds the code under test, and the run has the load and the checks
         plan = replace(StoredRun(folder).scenario, name=plan.name, path=plan.path, deployment=plan.deployment)
     if not stored.applies_to(plan):
         return None
-    reduction = Reduction(plan, finding, until, say)
+    reduction = Reduction(plan, finding, until, say, jobs=jobs)
     story = reduction.of(folder, store, lambda: layout.create(store, plan.name).path)
     if story is None and reduction.signal is not None:
         raise KeyboardInterrupt(reduction.signal)

@@ -34,11 +34,12 @@ SHARE = 0.4
 
 
 class BugStories:
-    def __init__(self, subject: LockUnderTest, folder: RunFolder) -> None:
+    def __init__(self, subject: LockUnderTest, folder: RunFolder, jobs: int | None = None) -> None:
         search = subject.spec.search
         self._is_replay = search is not None and search.until is not None
         self._is_scripted = search is None
         self._folder = folder
+        self._jobs = jobs
         self._stories: dict[str | None, Reduced | None] = {}
         self._errors: dict[str | None, str | None] = {}
         #: In a suite: the directory of each bug's finding, by bug ID.
@@ -70,7 +71,7 @@ class BugStories:
             base = dataclasses.replace(run.scenario, name=name)
             failed = FailedDrafts(self.findings.get(str(failure.id)))
             ends = min(until, time.monotonic() + BUDGET_S)
-            reduction = Reduction(base, finding, ends, lambda line: say(f"  {line}"), failed)
+            reduction = Reduction(base, finding, ends, lambda line: say(f"  {line}"), failed, self._jobs)
             target = partial(self._folder.cases.joinpath, name)
             with reduction.guarded():
                 self._stories[failure.id] = reduction.of(run.folder, self._folder.path, target)

@@ -37,7 +37,7 @@ from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results import bug_entries, html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.running import case_directories, fixed_addresses, kept_data
+from fencepost.locktest.running import case_directories, kept_data
 from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Context, Strategy
 from fencepost.remote.sessions import Workers
@@ -49,7 +49,7 @@ from fencepost.runs.provenance import code_copy
 from fencepost.runs.provenance.tested_code import withheld
 from fencepost.runs.results import record, tables
 from fencepost.runs.results.outcome import Outcome
-from fencepost.scenario import Scenario, adapters, container_fields, dump
+from fencepost.scenario import Scenario, adapters, container_fields, dump, fixed_addresses
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import disk_space, layout
 from fencepost.terminal_escaping import indented
@@ -171,7 +171,7 @@ class _Test:
         self._ended: list[tuple[Exit, str]] = []
         #: The message about a full disk, if that ended the test.
         self.shortage: str | None = None
-        self._stories = bug_stories.BugStories(strategy.subject, context.folder)
+        self._stories = bug_stories.BugStories(strategy.subject, context.folder, context.jobs)
         #: When the stories must end, and the timeout of the cases, which end sooner if stories follow.
         self._deadline_s = self._state.agenda.deadline_s
         self._timeout: asyncio.Timeout | None = None

@@ -41,13 +41,14 @@ from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
+from fencepost.scenario.fixed_addresses import can_overlap
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import layout
 from fencepost.suites import lock_test_failures, other_symptoms
 from fencepost.suites.entry_runner import entry_of
 from fencepost.suites.renamed_scenarios import is_successor
-from fencepost.suites.replay_workers import ProcessWorkers, can_overlap
+from fencepost.suites.replay_workers import ProcessWorkers
 
 logger = logging.getLogger(__name__)
 

@@ -18,10 +18,8 @@ from typing import Any, TypeVar
 
 from rich.console import Console
 
-from cluster.errors import PlaceError
 from fencepost.exits import UserError
 from fencepost.job_dispatch import POLL_S
-from fencepost.locktest.running import fixed_addresses
 from fencepost.replays.workers import Workers
 from fencepost.runs import child_process
 from fencepost.runs.interrupts import SIGNALS, terminable
@@ -31,16 +29,6 @@ from fencepost.suites import local_workers
 
 Job = TypeVar("Job")
 T = TypeVar("T")
-
-
-def can_overlap(scenario: Scenario) -> bool:
-    """Return whether its runs can share the machine and the servers with others. A test fills the machine itself."""
-    if scenario.servers or scenario.on_hosts or scenario.test is not None:
-        return False
-    try:
-        return not fixed_addresses.are_used(scenario)
-    except PlaceError:  # its run reports that
-        return False
 
 
 class ProcessWorkers(Workers):

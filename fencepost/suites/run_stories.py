@@ -39,6 +39,7 @@ class _Bug(NamedTuple):
 class RunStories:
     store: Path
     say: Callable[[str], object]
+    jobs: int = 1
     interrupted: bool = False
     #: The first violation of each new finding, by the finding's ID.
     _bugs: dict[str, _Bug] = field(default_factory=dict)
@@ -93,7 +94,7 @@ class RunStories:
         until = min(until, time.monotonic() + stored.BUDGET_S)
         violation = finding_of(bug.violation.evidence, signature.claim)
         failed = failed_drafts.FailedDrafts(bug.finding)
-        reduction = stored.Reduction(base, violation, until, lambda line: self.say(f"  {line}"), failed)
+        reduction = stored.Reduction(base, violation, until, lambda line: self.say(f"  {line}"), failed, self.jobs)
         example = None
         try:
             with reduction.guarded():

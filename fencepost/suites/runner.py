@@ -55,7 +55,7 @@ def run(
     replays_s = plan.kept_s
     budget = ShortBudget(plan, lambda text: console.print(f"warning     {text}", style="yellow", highlight=False))
     budget.check_plan(spent_s())
-    stories = RunStories(store, lambda line: console.print(Text(indented(line))))
+    stories = RunStories(store, lambda line: console.print(Text(indented(line))), jobs)
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)

@@ -25,7 +25,7 @@ from fencepost.locktest.judging import lock_coverage
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.locktest.results.coverage import FileCoverage
-from fencepost.locktest.running import case_directories, fixed_addresses
+from fencepost.locktest.running import case_directories
 from fencepost.locktest.running.load import Load
 from fencepost.locktest.running.servers_used import ServersUsed
 from fencepost.report import timed_log
@@ -39,7 +39,7 @@ from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, first_grant_budget_s
-from fencepost.scenario import Scenario, adapters
+from fencepost.scenario import Scenario, adapters, fixed_addresses
 from fencepost.store.layout import folder_name
 from nemesis.faults.clients import client_name
 

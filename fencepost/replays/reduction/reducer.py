@@ -12,6 +12,8 @@ Starting a cluster costs more than a story does, so the search takes few, large 
 A story repeats on its cluster until it fails. That costs nothing if it fails at once, and it makes up for elections
 that go the other way, and for races. But the rounds on one cluster share its timing, so some clusters never fail. A
 story that has needed a second round is therefore reliable only if it fails on nine of ten.
+
+The search takes one result at a time, and announces the runs that would follow. `lookahead` may start those early.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from dataclasses import dataclass, field, replace
 from typing import Generic, TypeVar
 
 from fencepost.evidence import SAMPLE, Evidence, Risk
+from fencepost.replays.reduction.lookahead import Wanted
 from fencepost.replays.reduction.outline import WEAKER, Fault, Outline, Part
 from fencepost.replays.trial import Shown
 from nemesis.spec import FaultSpec
@@ -64,6 +67,8 @@ class Economy(Generic[Run]):
     give_up: Callable[[Outline], None] = lambda _: None
     #: Whether the report would say more if the story's faults were shown to be needed.
     needs_experiment: Callable[[Story[Run]], bool] = lambda _: True
+    #: Announces the next runs, in their order, unless a result changes the plan.
+    foresee: Callable[[Sequence[Wanted[Outline]]], None] = lambda _: None
 
 
 @dataclass(slots=True)
@@ -171,6 +176,9 @@ class _Search(Generic[Run]):
         """Yield the drafts that show the bug, trying each only when it is needed."""
         pending = list(dict.fromkeys(drafts))
         while pending:
+            # The first draft mostly shows the bug, so the others wait for it.
+            untried = [draft for draft in pending if self._shown and draft not in self._shown]
+            self._economy.foresee([Wanted(draft, usual_rounds(draft)) for draft in untried])
             stories = self._of_draft(pending.pop(0))
             # A late failure may be luck, which takes many rounds to find out. Under load, it is the rule.
             if any(story.was_late for story in stories) and pending and not pending[0].under_load:
@@ -193,7 +201,11 @@ class _Search(Generic[Run]):
 
     def _simplified(self, story: Story[Run], needed: set[Hashable]) -> Story[Run] | None:
         """Return a simpler story that fails. A part that a longer story `needed` is not tried again."""
-        for part, what, outline in simplifications(story.outline):
+        steps = list(simplifications(story.outline))
+        untried = dict.fromkeys(outline for part, _, outline in steps if part not in needed)
+        trials = [Wanted(outline, _control_rounds(story, outline)) for outline in untried if outline not in self._shown]
+        self._economy.foresee([*trials, *_repeats(story, story.sample)])
+        for part, what, outline in steps:
             if not self._economy.has_time_for(SAMPLE):
                 break
             if part in needed or outline == story.outline:
@@ -216,18 +228,20 @@ class _Search(Generic[Run]):
     def _is_reliable(self, story: Story[Run]) -> bool:
         # A miss plays every round, so after an early one the other drafts come first.
         while len(story.performances) < story.sample and story.misses <= (MISSES_MAX if story.seen >= SAMPLE else 0):
-            self._repeat(story)
+            self._repeat(story, story.sample)
         return story.is_reliable
 
     def measure_unreliable(self) -> None:
         """Complete the runs of the stories that have missed the bug, since there is no better one."""
         for story in reversed(self.stories):
             while len(story.performances) < story.sample and story.misses <= MISSES_MAX:
-                self._repeat(story)
+                self._repeat(story, story.sample)
             if story.is_reliable:
                 return
 
-    def _repeat(self, story: Story[Run]) -> None:
+    def _repeat(self, story: Story[Run], runs: int) -> None:
+        """Run the story once more, on its way to so many runs."""
+        self._economy.foresee(_repeats(story, runs))
         story.performances.append(self._perform(story.outline, story.rounds, f"{story.outline.summary}, again"))
 
     def test_faults(self, story: Story[Run]) -> None:
@@ -239,11 +253,17 @@ class _Search(Generic[Run]):
         with contextlib.suppress(OutOfTimeError):
             # The story was chosen for failing. These runs are free of that bias, and each control then needs fewer.
             while controls and not story.misses and story.seen < 2 * SAMPLE:
-                self._repeat(story)
+                self._repeat(story, 2 * SAMPLE)
             for what, outline in controls:
                 while story.clean_runs_left(outline):
+                    left = [control for _, control in controls for _ in range(story.clean_runs_left(control) or 0)]
+                    self._economy.foresee([Wanted(control, _control_rounds(story, control)) for control in left])
                     performance = self._perform(outline, _control_rounds(story, outline), f"{what}, to test the cause")
                     self._shown.setdefault(outline, []).append(performance.shown)
+
+
+def _repeats(story: Story[Run], runs: int) -> list[Wanted[Outline]]:
+    return [Wanted(story.outline, story.rounds)] * (runs - len(story.performances))
 
 
 def _has_load(outline: Outline) -> bool:

@@ -6,7 +6,6 @@ import contextlib
 import logging
 import math
 import shutil
-import statistics
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -23,15 +22,15 @@ from fencepost.diagnosis import first_violations
 from fencepost.diagnosis.clusters import Experiment, diagnose
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.exits import UserError
-from fencepost.replays.driver import try_once
-from fencepost.replays.reduction import own_story, reducer, trial_end
+from fencepost.replays.reduction import own_story, reducer, trial_end, trials
 from fencepost.replays.reduction.drafts import Options, drafts
 from fencepost.replays.reduction.failed_drafts import FailedDrafts
 from fencepost.replays.reduction.key_calls import broken_call
+from fencepost.replays.reduction.lookahead import Lookahead, Wanted
 from fencepost.replays.reduction.outline import Outline
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance, Story
 from fencepost.replays.reduction.retelling import retold
-from fencepost.replays.trial import Shown, Trial, judge
+from fencepost.replays.trial import Shown
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import SIGNALS, terminable
@@ -108,6 +107,7 @@ class Reduction:
 
     `signal` names the signal that ended it, if any. It keeps what it had found by then. `error` describes the
     exception that ended it within `guarded`. It skips the drafts that have `failed` before, and adds its own there.
+    At most `jobs` clusters run at once.
     """
 
     def __init__(
@@ -117,6 +117,7 @@ class Reduction:
         until: float,
         say: Callable[[str], object],
         failed: FailedDrafts | None = None,
+        jobs: int | None = None,
     ) -> None:
         self._failed = failed or FailedDrafts()
         self._drafts: dict[str, Outline] = {}
@@ -126,13 +127,15 @@ class Reduction:
         self._diagnosis: str | None = None
         self._until = until
         self._say = say
-        self._durations_s: list[float] = []
+        self._clusters = trials.FreshClusters(self._prepared, until)
+        self._lookahead = Lookahead(self._clusters, 1, say)
+        self._jobs = jobs
         self.signal: str | None = None
         self.error: str | None = None
 
     @property
     def runs(self) -> int:
-        return len(self._durations_s)
+        return len(self._clusters.durations_s)
 
     @contextlib.contextmanager
     def guarded(self) -> Iterator[None]:
@@ -160,18 +163,22 @@ class Reduction:
         outlines = [draft for name, draft in self._drafts.items() if not self._failed.has(name, draft)]
         if skipped := len(self._drafts) - len(outlines):
             self._say(f"skipping {skipped} of {len(self._drafts)} stories, which an earlier suite run has tried")
+        self._lookahead.width = trials.width(self._base, self._jobs)
         scratch.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(prefix=".trials-", dir=scratch, ignore_cleanup_errors=True) as trials:
-            self._store = Path(trials)
-            economy = reducer.Economy(self._has_time_for, self._give_up, self._needs_experiment)
-            found = reducer.reduce(outlines, self._perform, economy)
+        with tempfile.TemporaryDirectory(prefix=".trials-", dir=scratch, ignore_cleanup_errors=True) as store:
+            self._store = Path(store)
+            economy = reducer.Economy(
+                self._has_time_for, self._give_up, self._needs_experiment, self._lookahead.foresee
+            )
+            with contextlib.closing(self._lookahead):
+                found = reducer.reduce(outlines, self._perform, economy)
             # A busy machine can cause any symptom once.
             if found is None or not (found.has_recurred or proves_itself(self._finding.claim)):
                 return None
             return self._stored(found, RunFolder(target()))
 
     def _has_time_for(self, runs: int) -> bool:
-        return time.monotonic() + runs * statistics.fmean(self._durations_s or [0]) < self._until
+        return self._clusters.has_time_for(runs, self._lookahead.width)
 
     def _give_up(self, draft: Outline) -> None:
         for name in self._drafts:
@@ -213,43 +220,45 @@ class Reduction:
             base = replace(base, checks=tuple(filter(proves_itself, base.checks)))
         return retold(outline, base, rounds, releases=is_safety(self._finding.claim))
 
-    def _try(self, outline: Outline, rounds: int) -> Trial:
+    def _prepared(self, wanted: Wanted[Outline], number: int) -> tuple[trials.Attempt, Scenario]:
+        outline, rounds = wanted
         # Each run has its own seed, so that a story depends on no choice of roles, nor on a simulation's timing.
         # But the first run of a written story needs the roles with which it has failed.
         first_seed = 0 if outline.written is None else self._base.seed
-        scenario = override(self._story(outline, rounds), seed=self.runs or first_seed)
-        bug = Reproduces((self._finding.claim,))
+        scenario = override(self._story(outline, rounds), seed=number or first_seed)
         end = None
         if self._is_shown_by_steps(outline):
             is_estimate = rounds == reducer.usual_rounds(outline)  # otherwise a race has been seen to need them
             end = trial_end.TrialEnd(
                 reducer.rounds_min(outline), reducer.rounds_s(outline) if is_estimate else math.inf
             )
-        trial = try_once(scenario, bug, self._store, until=self._until, enough=end)
-        if trial.outcome.enough == trial_end.REASON:  # it did not stop at a violation
-            return judge(replace(trial.outcome, enough=None), bug)
-        return trial
+        return trials.Attempt(Reproduces((self._finding.claim,)), self._store, self._until, end), scenario
 
-    def _perform(self, outline: Outline, rounds: int, what: str) -> Performance[Outcome]:
-        began_s = time.monotonic()
-        if self.signal is not None or began_s + min(self._durations_s, default=0) >= self._until:
-            raise OutOfTimeError
+    def _result(self, wanted: Wanted[Outline]) -> trials.Result:
         try:
             with terminable(SIGNALS):  # a test only notes signals
-                trial = self._try(outline, rounds)
+                self._prepared(wanted, 0)  # a story that cannot run need not wait for the other trials
+                return self._lookahead.result(wanted)
         except (ScenarioError, UserError) as problem:
-            self._say(f"{what}: cannot run ({problem})")
-            return Performance(Shown.NO_VERDICT)
+            return str(problem)
         except KeyboardInterrupt as interrupt:
             self.signal = str(interrupt) or "SIGINT"
             raise OutOfTimeError from None
-        self._durations_s.append(time.monotonic() - began_s)
+
+    def _perform(self, outline: Outline, rounds: int, what: str) -> Performance[Outcome]:
+        if self.signal is not None:
+            raise OutOfTimeError
+        if isinstance(result := self._result(Wanted(outline, rounds)), str):
+            self._say(f"{what}: cannot run ({result})")
+            return Performance(Shown.NO_VERDICT)
+        trial = result.trial
+        self._clusters.durations_s.append(result.seconds)
         self.signal = trial.outcome.signal
         shown, finding = trial.shown, self._violation_in(trial.outcome)
         if shown in (Shown.SAME_BUG, Shown.OTHER_BUG):
             shown = Shown.SAME_BUG if finding else Shown.OTHER_BUG
         if shown is not Shown.SAME_BUG and (self.signal is not None or time.monotonic() >= self._until):
-            if self.signal is None and self._durations_s[-1] > BUDGET_S / 2:  # it would use up every later night too
+            if self.signal is None and result.seconds > BUDGET_S / 2:  # it would use up every later night too
                 self._give_up(outline)
             raise OutOfTimeError
         reason = trial.others[0].diagnosis or trial.others[0].kind if trial.others else trial.reason

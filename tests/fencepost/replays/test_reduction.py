@@ -324,6 +324,6 @@ def test_a_clean_trial_ends_with_its_rounds(tmp_path, rounds_min, limit_s, playe
 
 @pytest.mark.parametrize("runs", [1, 2])
 def test_a_symptom_has_recurred_once_a_simpler_story_shows_it_too(runs):
-    perform = mock.Mock(side_effect=[*[reducer.Performance(Shown.SAME_BUG)] * runs, reducer.OutOfTimeError])
+    perform = mock.Mock(side_effect=[*[reducer.Performance(Shown.SAME_BUG, 1)] * runs, reducer.OutOfTimeError])
     story = reducer.reduce([OUTLINE], perform)
     assert (story.seen, story.has_recurred) == (1, runs == 2)

@@ -25,9 +25,9 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning import agenda, cluster_plan, forecast
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.running import case_executor, fixed_addresses
+from fencepost.locktest.running import case_executor
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import override
+from fencepost.scenario import fixed_addresses, override
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test, read
 from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, FixedLoad, attempt, schedule

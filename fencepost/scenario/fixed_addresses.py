@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.errors import PlaceError
 from fencepost.scenario import Scenario, container_fields
 
 NOTICE = "The project has fixed IPv4 addresses, so only one cluster runs at a time."
@@ -17,3 +18,13 @@ def are_used(scenario: Scenario) -> bool:
     from cluster.places.docker.compose import isolation, project  # the Docker SDK is slow to import
 
     return isolation.address_pool(project.load(deployment, reuse=True)) is not None
+
+
+def can_overlap(scenario: Scenario) -> bool:
+    """Return whether its runs can share the machine and the servers with others. A test fills the machine itself."""
+    if scenario.servers or scenario.on_hosts or scenario.test is not None:
+        return False
+    try:
+        return not are_used(scenario)
+    except PlaceError:  # its run reports that
+        return False

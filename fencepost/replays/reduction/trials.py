@@ -1,0 +1,186 @@
+"""Runs a reduction's trials on fresh clusters, here or in the background.
+
+A run needs the main thread for its signals, so a trial in the background gets a process. That is a new interpreter,
+since a fork is unsafe beside the threads of a test's display. A trial's clients are never forks either.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import pickle
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import psutil
+
+import checker
+from checker import cgroups
+from checker.faults.disturbed_time import USUAL_STALLS_NS, covered_ns
+from checker.parallel import usable_cpus
+from checker.timeline import Timeline
+from cluster import places
+from fencepost.command_hints import CALLED
+from fencepost.exits import UserError
+from fencepost.replays.driver import try_once
+from fencepost.replays.reduction import trial_end
+from fencepost.replays.reduction.lookahead import Wanted
+from fencepost.replays.reduction.outline import Outline
+from fencepost.replays.reduction.reducer import OutOfTimeError
+from fencepost.replays.trial import Shown, Trial, judge
+from fencepost.runs import child_process
+from fencepost.runs.interrupts import TIME_WAS_UP
+from fencepost.scenario import Scenario, ScenarioError, fixed_addresses
+from fencepost.scenario.reproduces import Reproduces
+from fencepost.store import layout
+
+#: More trials would look so far ahead that one result makes most of them useless.
+WIDTH_MAX = 4
+#: The memory that must be free for each trial.
+TRIAL_BYTES = 2 << 30
+#: A trial lacked CPU if its clients or nodes were starved for more than this share of it.
+STARVED_SHARE = 0.1
+POLL_S = 0.1
+
+
+class Ran(NamedTuple):
+    trial: Trial
+    seconds: float
+
+
+#: A trial that has run, or the reason why it could not.
+Result = Ran | str
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """How to run a trial's scenario: until it shows the `bug`, has reached its `end`, or until a time."""
+
+    bug: Reproduces
+    store: Path
+    until: float
+    end: trial_end.TrialEnd | None = None
+
+    def run(self, scenario: Scenario) -> Result:
+        began_s = time.monotonic()
+        try:
+            trial = try_once(scenario, self.bug, self.store, until=self.until, enough=self.end)
+        except (ScenarioError, UserError) as problem:
+            return str(problem)
+        if trial.outcome.enough == trial_end.REASON:  # it did not stop at a violation
+            trial = judge(replace(trial.outcome, enough=None), self.bug)
+        return Ran(trial, time.monotonic() - began_s)
+
+
+def width(scenario: Scenario, jobs: int | None) -> int:
+    """Return how many trials may run at once: one for each core, and no more than the user's `jobs`."""
+    is_simulated = places.loop_factory(scenario.place) is not None  # it takes less time than a process's start
+    if jobs == 1 or is_simulated or not fixed_addresses.can_overlap(scenario):
+        return 1
+    free_bytes = min([psutil.virtual_memory().available, *cgroups.free_bytes()])
+    return max(1, min(jobs or WIDTH_MAX, WIDTH_MAX, usable_cpus(), free_bytes // TRIAL_BYTES))
+
+
+class FreshClusters:
+    """Runs trials that should end by `until`. `prepare` gets the trial's number too, and may raise ScenarioError."""
+
+    def __init__(self, prepare: Callable[[Wanted[Outline], int], tuple[Attempt, Scenario]], until: float) -> None:
+        self._prepare = prepare
+        self._until = until
+        self._started = 0
+        #: Of the trials whose results were used.
+        self.durations_s: list[float] = []
+
+    def has_time_for(self, runs: int, width: int) -> bool:
+        return time.monotonic() + math.ceil(runs / width) * statistics.fmean(self.durations_s or [0]) < self._until
+
+    def run(self, wanted: Wanted[Outline]) -> Result:
+        """Run a trial in this process. Raises OutOfTimeError, ScenarioError."""
+        attempt, scenario = self._next(wanted)
+        return attempt.run(scenario)
+
+    def start(self, wanted: Wanted[Outline]) -> TrialProcess | None:
+        try:
+            return TrialProcess(*self._next(wanted))
+        except (OutOfTimeError, ScenarioError, UserError, OSError):  # `run` meets it if the trial is needed
+            return None
+
+    def wait(self) -> None:
+        time.sleep(POLL_S)
+
+    def is_disturbed(self, result: Result) -> bool:
+        """Return whether a trial lacked CPU or has no verdict, as when its nodes did not start in time."""
+        if isinstance(result, str):
+            return True
+        shown, outcome = result.trial.shown, result.trial.outcome
+        if outcome.signal is not None:  # it ends the reduction
+            return False
+        if outcome.results is None or (shown is Shown.NO_VERDICT and outcome.enough != TIME_WAS_UP):
+            return True
+        events = checker.read(outcome.folder.history).events
+        return is_starved(Timeline.of(events), events[-1].time if events else 0)
+
+    def _next(self, wanted: Wanted[Outline]) -> tuple[Attempt, Scenario]:
+        if time.monotonic() + min(self.durations_s, default=0) >= self._until:
+            raise OutOfTimeError
+        prepared = self._prepare(wanted, self._started)
+        self._started += 1
+        return prepared
+
+
+def is_starved(timeline: Timeline, length_ns: int) -> bool:
+    of_nodes = [(since, until) for _, since, until in timeline.starved_servers]
+    starved_ns = covered_ns((*timeline.busy, *of_nodes), 0, length_ns)
+    return starved_ns > max(USUAL_STALLS_NS, STARVED_SHARE * length_ns)
+
+
+class TrialProcess:
+    """A trial in a session of its own, which a terminal's signals do not reach. It stops if this process dies."""
+
+    def __init__(self, attempt: Attempt, scenario: Scenario) -> None:
+        self._answer = tempfile.TemporaryFile()  # noqa: SIM115 (`stop` or `result` closes it)
+        descriptor = self._answer.fileno()
+        request = child_process.request(scenario, partial(_answer, descriptor, attempt))
+        self._process = subprocess.Popen(
+            child_process.COMMAND,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            pass_fds=(descriptor,),
+            env={**os.environ, CALLED: "1"},  # a run heals and stops when its standard input is closed
+            start_new_session=True,
+        )
+        assert self._process.stdin is not None
+        self._input = self._process.stdin
+        self._input.write(request)
+        self._input.flush()
+
+    def has_ended(self) -> bool:
+        if self._process.poll() is None:
+            return False
+        self._input.close()
+        return True
+
+    def stop(self) -> None:
+        self._answer.close()
+        self._process.terminate()
+
+    def result(self) -> Result:
+        with self._answer as file:
+            if self._process.returncode != 0:
+                return f"its process exited with exit code {self._process.returncode}"
+            file.seek(0)
+            result: Result = pickle.load(file)
+            return result
+
+
+def _answer(descriptor: int, attempt: Attempt, scenario: Scenario) -> None:
+    with layout.keeping_latest(), os.fdopen(descriptor, "wb") as file:
+        pickle.dump(attempt.run(scenario), file)
