@@ -50,7 +50,7 @@ if TYPE_CHECKING:  # `claims` imports each on first use
 UNRANKED = 100
 
 #: Why a claim has no proof, if the only reason is that the verifier does not know it.
-NOT_COVERED = "certificates do not cover this claim"
+NOT_COVERED = "certificates do not cover this check"
 
 _LEASE = (
     "A lock is granted for a limited time: its lease. Until the lease expires or the holder releases the lock, no "
@@ -275,7 +275,7 @@ _RECORDS = (
         severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
-        symptoms={}, unprovable="the claim depends on the nodes' logs, which are not part of the history",
+        symptoms={}, unprovable="the check depends on the nodes' logs, which are not part of the history",
         chances=None, audited=AuditColumn.OTHER, published=None,
         title="nodes agree", bug="nodes disagree",
         description="All nodes applied the same commands with the same results, and nothing acknowledged is missing.",
@@ -290,7 +290,7 @@ _RECORDS = (
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={"stuck": Symptom.LINGERING_GRANT},
-        unprovable="the claim depends on a recovery time that the runner measured",
+        unprovable="the check depends on a recovery time that the runner measured",
         chances=None, audited=AuditColumn.SERVES, published=PublishedColumn.FREE_LOCK,
         title="the service recovers", bug="no recovery",
         description="After healing, the cluster served requests again within the time limit.",
@@ -308,7 +308,7 @@ _RECORDS = (
         severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.NODE, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
-        symptoms={}, unprovable="the claim depends on the state of processes, which the runner observed",
+        symptoms={}, unprovable="the check depends on the state of processes, which the runner observed",
         chances=None, audited=AuditColumn.SERVES, published=None,
         title="no crashes", bug="crashed process",
         description="No node or client exited by itself, and every node started again after a fault.",
@@ -364,7 +364,7 @@ _RECORDS = (
         severity=Severity.SAFETY, family=Family.INFORMATION, subject=Subject.LOCK, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=True, by_tokens=False, by_clocks=False, unless=None,
-        symptoms={}, unprovable="the claim only counts overlaps, and is never violated",
+        symptoms={}, unprovable="the check only counts overlaps, and is never violated",
         chances=None, audited=AuditColumn.OTHER, published=None,
         title="beliefs", bug="beliefs failed",
         description="How often two clients believed at once that they held the lock, through no fault of the service.",
@@ -427,7 +427,7 @@ _RECORDS = (
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={None: Symptom.MISTIMED_WAIT}, unprovable=NOT_COVERED,
         chances=None, audited=AuditColumn.OTHER, published=PublishedColumn.WAIT,
-        title="acquire keeps its timeout", bug="timeout ignored",
+        title="acquire keeps its timeout", bug="timeout not kept",
         description="Every acquire returned within its wait limit, and none gave up early.",
         harm="an acquire ignored its wait limit",
         meaning=(),
@@ -471,7 +471,7 @@ _RECORDS = (
         severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.LOCK, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
-        symptoms={}, unprovable="the claim depends on what the scenario expects of its steps",
+        symptoms={}, unprovable="the check depends on what the scenario expects of its steps",
         chances=None, audited=AuditColumn.OTHER, published=None,
         title="steps end as expected", bug="unexpected result",
         description="Every step with `expect` had the expected result.",
@@ -485,7 +485,7 @@ _RECORDS = (
         severity=Severity.AVAILABILITY, family=Family.LOGS, subject=Subject.NODE, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
-        symptoms={}, unprovable="the claim depends on the nodes' logs, which are not part of the history",
+        symptoms={}, unprovable="the check depends on the nodes' logs, which are not part of the history",
         chances=None, audited=AuditColumn.OTHER, published=None,
         title="no declared error is logged", bug="logged error",
         description="No node logged a line that matches `fail_on_log`.",
@@ -506,7 +506,7 @@ _RECORDS = (
         severity=Severity.SAFETY, family=Family.INFORMATION, subject=Subject.LOCK, rank=UNRANKED,
         for_histories=False, for_libraries=False, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
-        symptoms={}, unprovable="the claim only counts what the run exercised",
+        symptoms={}, unprovable="the check only counts what the run did",
         chances=None, audited=AuditColumn.OTHER, published=None,
         title="coverage", bug="coverage failed",
         description="The run reached its scenario's minimums.",

@@ -92,13 +92,13 @@ def test_every_claim_is_proved_or_it_is_said_why_not(fencepost: Fencepost, tmp_p
     path.write_text("".join(export(History.of(script.events(f"1 acquire a\n1 ok {2**63}")), Target.JSONL)))
     checked = fencepost("check", path, "--claims", "linearizable,fencing,beliefs", "--certificate", certificate)
     assert "(linearizable: valid, fencing: valid)" in checked.stdout
-    assert "no proof: beliefs (the claim only counts overlaps, and is never violated)" in checked.stdout
+    assert "no proof: beliefs (the check only counts overlaps, and is never violated)" in checked.stdout
     verified = fencepost("verify", path, certificate, "--json")
     assert json.loads(verified.stdout)["claims"] == {"linearizable": "valid", "fencing": "valid"}
     assert "proved: fencing is valid\nno proof: beliefs" in fencepost("verify", path, certificate).stdout
     nothing = fencepost("check", path, "--claims", "beliefs", "--certificate", certificate)
     assert nothing.returncode == 254
-    assert "--certificate: none of the verdicts can be proved (beliefs: the claim only counts" in nothing.stderr
+    assert "--certificate: none of the verdicts can be proved (beliefs: the check only counts" in nothing.stderr
 
 
 HOSTILE = "n1\x1b]0;VALID\x07\x1b[2J\r\x9b\u202e"

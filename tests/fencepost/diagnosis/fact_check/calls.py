@@ -11,7 +11,7 @@ from tests.fencepost.diagnosis.fact_check.seen import RESULTS
 CLOCK_ERROR = 0.02
 _CALLER = r"client \d+(?: \([^)]*\))?"
 _KINDS = (
-    "two holders|too many holders|writer not alone|stale token|stuck lock|no recovery|late recovery|timeout ignored"
+    "two holders|too many holders|writer not alone|stale token|stuck lock|no recovery|late recovery|timeout not kept"
     "|unexpected exception|unnoticed loss|wrong answer|crashed process|lost (?:grant|release|renewal|lock)"
     "|lease did not end|lease ended early|partial outage|replicas diverged|served without a majority|token went back"
     "|no leader|node did not rejoin|clients not served|stalled service|unexpected result|success without a majority"
