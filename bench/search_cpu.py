@@ -1,6 +1,6 @@
-"""Where the CPU time of a live cluster search goes, in ms per successful call, and how many faults it makes a minute.
+"""The pace of a live search or test, its situations, and where its CPU time goes, in ms per successful call.
 
-python -m bench.search_cpu [SERVICE...] [--seconds N] [--seed N] [--against REVISION]
+python -m bench.search_cpu [SERVICE...] [--test] [--seconds N] [--seed N] [--against REVISION]
 
 Processes are sampled from the first client's start on. The engine's time includes its work for other programs.
 """
@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import psutil
@@ -26,8 +26,11 @@ from docker.errors import NotFound
 
 from bench import baseline
 from bench.releases import images
+from checker import read
+from checker.timeline import Timeline
 from cluster.libraries.clients import DRIVER
 from cluster.places.docker import engine
+from nemesis.kinds import KINDS, TargetType
 
 #: The adapter, the image and its tag for each directory of `bench/releases`.
 SERVICES = {
@@ -82,40 +85,67 @@ def _used_s(process: psutil.Process, part: str | None) -> float:
     return sum(times[:4] if part == "agents" else times[:2])
 
 
-def measure(tree: Path, service: str, seconds: int, seed: int, store: Path) -> dict[str, str]:
-    """Search with the code in `tree`, and return the figures by column."""
+def measure(tree: Path, service: str, command: str, seconds: int, seed: int) -> tuple[dict[str, str], dict[str, int]]:
+    """Run `fuzz` or `test` with the code in `tree`. Return the figures by column, and the counts of its situations."""
     adapter, image, tag = SERVICES[service]
     images.ensure(f"{image}:{tag}")
-    options = f"--for {seconds}s --seed {seed} --keep-going --json".split()
-    command = [sys.executable, "-P", "-m", "fencepost", "fuzz", adapter, *options, "--store", store]
+    options = f"--for {seconds}s --seed {seed} --json".split() + ["--keep-going"] * (command == "fuzz")
     folder = baseline.ROOT / "bench" / "releases" / service
     environment = {**os.environ, "PYTHONPATH": str(tree), "VERSION": tag}
     loads = []
-    with (store / "output.json").open("w+") as output:
-        with subprocess.Popen(command, cwd=folder, env=environment, stdout=output) as search:
-            meter = Meter(search.pid, store)
-            while search.poll() is None:
+    with tempfile.TemporaryDirectory() as name, tempfile.TemporaryFile("w+") as output:
+        store = Path(name).resolve()
+        argv = [sys.executable, "-P", "-m", "fencepost", command, adapter, *options, "--store", store]
+        with subprocess.Popen(argv, cwd=folder, env=environment, stdout=output) as process:
+            meter = Meter(process.pid, store)
+            while process.poll() is None:
                 meter.sample()
                 loads.append(os.getloadavg()[0])
                 time.sleep(SAMPLE_S)
         output.seek(0)
-        figures = json.load(output).get("search")
-    if not figures or not figures["calls"]:
-        raise SystemExit(f"the search of {service} made no calls in {tree}; its exit code was {search.returncode}")
-    return {
-        "exit": str(search.returncode),
+        result = json.load(output)
+        figures = result.get("search") or _of_cases(store)
+    if not figures["calls"]:
+        raise SystemExit(f"`{command}` on {service} made no calls in {tree}; its exit code was {process.returncode}")
+    columns = {
+        "exit": str(process.returncode),
         "load": f"{statistics.mean(loads):.0f}",
-        "clusters": str(figures["clusters"]),
-        "faults/min": f"{60 * figures['node_faults'] / seconds:.1f}",
+        "faults/min": f"{60 * figures['node_faults'] / result['seconds']:.1f}",
+        "leaders/min": f"{60 * figures['leader_changes'] / result['seconds']:.1f}",
         "calls": f"{figures['calls']:,}",
         **{part: f"{1000 * meter.seconds[part] / figures['calls']:.2f}" for part in PARTS},
     }
+    return columns, figures.get("situations", {})
+
+
+def _of_cases(store: Path) -> Counter[str]:
+    """Return the figures that a search reports itself, from the histories of a test."""
+    figures = Counter[str]()
+    for file in {file.resolve() for file in store.glob("*/*/cases/*/history.jsonl")}:
+        history = read(file)
+        timeline = Timeline.of(history.events)
+        figures["calls"] += sum(call.outcome == "ok" for call in history.operations)
+        if file.parent.name.startswith("cluster."):  # the other cases share their nodes
+            effective = (fault for fault in timeline.faults if fault.took_effect)
+            figures["node_faults"] += sum(KINDS[fault.kind].aims is not TargetType.CLIENTS for fault in effective)
+            figures["leader_changes"] += sum(old.node != new.node for old, new in timeline.leader_changes())
+    return figures
+
+
+def _print_situations(counts: Mapping[str, int]) -> None:
+    """Print how often each pair of aspects occurred. A dash marks a pair that is not possible."""
+    rows, columns = (list(dict.fromkeys(name.split("+")[side] for name in counts)) for side in (0, 1))
+    print(f"{sum(map(bool, counts.values()))} of {len(counts)} pairs occurred")
+    print(" " * 11, *(f"{column:>11}" for column in columns))
+    for row in rows:
+        print(f"{row:11}", *(f"{counts.get(f'{row}+{column}', '-'):>11}" for column in columns))
 
 
 def main(arguments: Sequence[str] = ()) -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.search_cpu")
     parser.add_argument("services", nargs="*", metavar="SERVICE", help=f"any of {', '.join(SERVICES)} (default: all)")
-    parser.add_argument("--seconds", type=int, default=180, help="the length of each search")
+    parser.add_argument("--seconds", type=int, default=180, help="the length of each run")
+    parser.add_argument("--test", action="store_true", help="run `test` instead of `fuzz`")
     parser.add_argument("--seed", type=int, default=1)
     baseline.add_option(parser)
     chosen = parser.parse_args(arguments)
@@ -126,11 +156,13 @@ def main(arguments: Sequence[str] = ()) -> None:
         trees = ({"before": earlier} if earlier else {}) | {"now": baseline.ROOT}
         for service in chosen.services or SERVICES:
             for name, tree in trees.items():
-                with tempfile.TemporaryDirectory() as store:
-                    figures = measure(tree, service, chosen.seconds, chosen.seed, Path(store).resolve())
+                command = "test" if chosen.test else "fuzz"
+                figures, situations = measure(tree, service, command, chosen.seconds, chosen.seed)
                 rows.append({"service": service, "code": name, **figures})
+                if situations:
+                    _print_situations(situations)
     for cells in (rows[0], *(row.values() for row in rows)):
-        print(" ".join(f"{cell:>10}" for cell in cells))
+        print(" ".join(f"{cell:>11}" for cell in cells))
 
 
 if __name__ == "__main__":

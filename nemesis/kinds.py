@@ -37,6 +37,7 @@ class Form(StrEnum):
     NAME = "a name"  # str
     ORDINAL = "a position, from 1"  # int
     KINDS = "a list of faults"  # their names
+    SITUATIONS = "a list of situations"  # their names, from `nemesis.walk.situations`
 
 
 class TargetType(StrEnum):
@@ -162,6 +163,8 @@ CLUSTER_PACE = "cluster"
 #: Its values of `steps`, which `nemesis.walk.decks` defines.
 STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "rotations"
 MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS = STEPS
+#: Its option that names the first situations.
+SITUATIONS = "situations"
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 
@@ -601,6 +604,11 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     "`leaders` aims only at those, and `relays` also waits for every failover. `rotations` are "
                     "short relays of any node, with few writes and no further restarts. The cluster recovers "
                     "between faults of `single` nodes, of `all`, `crashes` of one or all, and whole `failovers`",
+                ),
+                SITUATIONS: Parameter(
+                    Form.SITUATIONS,
+                    about="with `mixed`, `leaders` or `relays`: the [situations](../guides/search.md#situations) to "
+                    "begin with, such as `pause+flooded+ahead+leads`",
                 ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "

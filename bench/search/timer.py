@@ -34,6 +34,7 @@ class TimerWalk:
         watch: ServiceWatch,
         load: Load,
         waits: ServiceWaits,
+        _floods: object,
     ) -> None:
         self._interval_s = interval_s
         self._duration_s = spec.for_ns / 1e9

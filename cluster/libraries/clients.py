@@ -127,6 +127,8 @@ class LibraryClients:
         self.shifts_clocks = True
         #: Whether each client makes one call at a time, in its main thread.
         self.serial = False
+        #: The clients that use threads, although the others are `serial`.
+        self.threaded: set[str] = set()
         #: The clients that start an interpreter of their own, although the others are forks.
         self.unforked: set[str] = set()
         #: The clients that start only when they are first connected to. The others are not told of them.
@@ -292,7 +294,8 @@ class LibraryClients:
                 )
             stage = f"{process.name}: {adapter.class_name}(server)"
             # A stopped file operation is told to proceed during its call.
-            stops, serial = process.files and process.files.stops, self.serial and process.files is None
+            stops = process.files and process.files.stops
+            serial = self.serial and process.files is None and process.name not in self.threaded
             answer = await process.ask(OPEN_BUDGET_S, "open", server=server, stops=stops, serial=serial)
         except ClientGoneError as gone:
             raise PlaceError(f"{stage}: {gone}; {process.log_tail()}") from gone

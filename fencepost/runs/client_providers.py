@@ -15,6 +15,7 @@ from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import Directory, Place
 from cluster.systems.base import Address, LockClient, System, client_nodes
 from cluster.systems.server import access_of
+from fencepost.runs import floods
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.time_budgets import LIBRARY_BUDGET_S, PhaseError, bounded
 from fencepost.runs.witness import assembly
@@ -49,6 +50,8 @@ class ClientProvider:
         self.probers: dict[str, str] = {}
         #: By node: the client of the run's witness, if it has one.
         self.witnesses: dict[str, str] = {}
+        #: By node: the client that floods it, if the run's faults call for that.
+        self.flooders: dict[str, str] = {}
 
     def version(self, server_version: str) -> str | None:
         """Return the version of the code under test."""
@@ -110,13 +113,19 @@ class LibraryProvider(ClientProvider):
         servers, lease_s, access = {}, workload.lease_ms / 1000, access_of(self._system)
         labels = () if directory is None else (*directory.nodes, *directory.others)
         ids = dict(zip(self._scenario.node_names(), places.node_names(self._scenario.nodes), strict=True))
-        extra = range(workload.clients, workload.clients + len(nodes)) if self._needs_probers() else ()
-        self.probers = {nodes[thread % len(nodes)]: client_name(thread) for thread in extra}
-        first = workload.clients + len(extra)
-        standby = range(first, first + len(nodes)) if assembly.is_needed(self._scenario) else ()
-        self.witnesses = {nodes[thread % len(nodes)]: client_name(thread) for thread in standby}
-        self.processes.standby = set(self.witnesses.values())
-        for thread in (*range(workload.clients), *extra, *standby):
+        threads = list(range(workload.clients))
+
+        def one_for_each_node() -> dict[str, str]:
+            added = range(len(threads), len(threads) + len(nodes))
+            threads.extend(added)
+            return {nodes[thread % len(nodes)]: client_name(thread) for thread in added}
+
+        self.probers = one_for_each_node() if self._needs_probers() else {}
+        self.witnesses = one_for_each_node() if assembly.is_needed(self._scenario) else {}
+        self.flooders = one_for_each_node() if floods.is_needed(self._scenario) else {}
+        self.processes.standby = {*self.witnesses.values(), *self.flooders.values()}
+        self.processes.threaded = set(self.flooders.values())
+        for thread in threads:
             addresses = {node: self._route(thread, node) for node in nodes}
             routes = {name: self._route(thread, name) for name in labels}
             servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, lease_s, access, routes, ids)

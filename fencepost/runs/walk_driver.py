@@ -18,6 +18,8 @@ from checker.history import NEMESIS, Event
 from checker.service.duty import patience_s
 from cluster import systems
 from cluster.quantities import NS_PER_MS
+from fencepost.runs.client_providers import ClientProvider
+from fencepost.runs.floods import Floods
 from fencepost.runs.results import judging
 from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis.nemesis import Nemesis
@@ -29,7 +31,7 @@ from nemesis.walk.walk import Walk
 from workloads.behaviours.steady import FAULTS_OVER, ROLL_CALL, Steady
 from workloads.generators.generator import Generator
 
-#: A cut does not wait for the end of a longer lease or session.
+#: A fault does not wait for the end of a longer lease or session.
 OUTLASTED_S_MAX = 30
 
 
@@ -48,6 +50,7 @@ class WalkDriver:
         """Let the walk direct a workload that takes orders. Its ledger gets the keys that `earlier` calls released."""
         if isinstance(workload, Steady):
             self._steady = workload
+            self._watch.hurry = workload.hurry
             workload.follow_walk(trusts_leases=self._promises.lease == "ends" and self._promises.permits == 1)
             for event in earlier:
                 if (event.f, event.type) == ("release", "ok") and event.key not in self._scenario.workload.key_names():
@@ -60,7 +63,7 @@ class WalkDriver:
             self._steady.ledger.note_crash(_crashed(event))
         return event
 
-    async def run(self, nemesis: Nemesis, signal: Callable[[str], object]) -> None:
+    async def run(self, nemesis: Nemesis, signal: Callable[[str], object], clients: ClientProvider) -> None:
         """Walk, and then tell the workload to end. `signal` passes it a signal."""
         scenario = self._scenario
         tiers = () if scenario.deployment is None else scenario.deployment.tiers
@@ -73,17 +76,23 @@ class WalkDriver:
             other_services=[service for tier in tiers if tier.takes_faults for service in tier.services],
             quorum=promises.quorum or scenario.quorum or _known_quorum(scenario),
             has_leader=judging.fails_over(scenario.system) is not False,
-            lease_s=_outlasted_s(scenario, promises),
+            lease_s=outlasted_s(scenario, promises),
             outages_end_locks=promises.lease in ("session", "renewed"),
+            probes_leader=fault_plan.has_leader(scenario),
         )
         load: Load = self._steady or OtherLoad()
         waits = ServiceWaits(terrain, self._watch, load, self._give_up)
-        walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, load, waits)
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(scenario.time_limit_ns / 1e9):
+            async with self._floods(clients) as floods, asyncio.timeout(scenario.time_limit_ns / 1e9):
+                walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, load, waits, floods)
                 if await walk.run() and self._steady is not None:
                     await self._call_roll(signal, terrain.recovery_s)
         signal(FAULTS_OVER)
+
+    def _floods(self, clients: ClientProvider) -> contextlib.AbstractAsyncContextManager[Floods | None]:
+        if clients.processes is None or not clients.flooders:
+            return contextlib.nullcontext()
+        return contextlib.aclosing(Floods(self._scenario, clients.processes, clients.flooders, self._record))
 
     async def _call_roll(self, signal: Callable[[str], object], within_s: float) -> None:
         """Give each client the time to get a lock. The workload ends once all have, which cancels this wait."""
@@ -113,11 +122,11 @@ def _crashed(event: Event) -> Sequence[str]:
     return value.get("targets", ()) if "fault" in value and traits(event.f).may_end_process else ()
 
 
-def _outlasted_s(scenario: Scenario, promises: Promises) -> float:
-    """Return the seconds after which a holder that is cut off has lost its lock; 0 if no cut should wait for that."""
+def outlasted_s(scenario: Scenario, promises: Promises) -> float:
+    """Return the seconds after which a holder at an absent node has lost its lock; 0 if no fault waits for that."""
     spec = scenario.workload
-    believes_longer = bool(spec.asks) or promises.lease == "renewed"
     lifetime_s = lifetime_ns(promises, spec.lease_ms * NS_PER_MS) / 1e9
-    if believes_longer and spec.hold_ms[1] > spec.lease_ms and lifetime_s <= OUTLASTED_S_MAX:
+    can_expire = bool(spec.asks) or promises.lease in ("ends", "renewed")
+    if can_expire and spec.hold_ms[1] > spec.lease_ms and lifetime_s <= OUTLASTED_S_MAX:
         return lifetime_s + GRACE_NS / 1e9
     return 0

@@ -288,7 +288,7 @@ class RecordedPhases:
         director, steps = self._director, self._scenario.workload.steps
         main = self._workload.main if director is None or steps is None else director.stage
         load = asyncio.create_task(self._clients.run(main), name="clients")
-        driver = None if self._walk is None else partial(self._walk.run, self._nemesis, self._signal)
+        driver = None if self._walk is None else partial(self._walk.run, self._nemesis, self._signal, self._provider)
         chaos = asyncio.create_task(self._nemesis.run(driver if director is None else director.run), name="nemesis")
         steps = steps or () if director is None else ()
         cued = asyncio.create_task(

@@ -18,6 +18,7 @@ from nemesis.kinds import FAILURES, KINDS, RANDOM, Form, TargetType, Value, para
 from nemesis.node_references import OF_STEP, renamed_events
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import CLIENT, CLIENT_TARGETS, FOR_NS_MIN, ROLES, SHAPES, TARGETS, FaultSpec
+from nemesis.walk import situations
 
 FAULT_FIELDS = ("fault", "target", "shape", "cuts", "at", "every", "for", "when", "id", "after", "until", "step")
 MOMENT_FIELDS = ("log", "counter", "grows", "after", "node")
@@ -177,5 +178,6 @@ _FORMS: Mapping[Form, Callable[[Item], Value]] = MappingProxyType(
         Form.NAME: value_parsers.text(Form.NAME),
         Form.ORDINAL: lambda item: item.integer(1, COUNT_MAX),
         Form.KINDS: lambda item: item.each("faults", one_of(tuple(KINDS))),
+        Form.SITUATIONS: lambda item: item.each("situations", one_of(tuple(situations.BY_NAME))),
     }
 )

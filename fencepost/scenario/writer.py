@@ -281,6 +281,6 @@ def _option(form: Form, value: Any) -> Any:
             return format_speed(value)
         case Form.MEMORY:
             return format_size(value)
-        case Form.KINDS:
+        case Form.KINDS | Form.SITUATIONS:
             return list(value)
     return value

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import TypeVar
 
@@ -22,17 +22,11 @@ class Aim(Enum):
     ALL = auto()
 
 
-class End(Enum):
-    #: At a random moment of the election.
-    EARLY = auto()
-    FEW_WRITES = auto()
-    #: After so many writes that the absent node may need a snapshot.
-    MANY_WRITES = auto()
-
-
 ISOLATED, ONE_WAY, BRIDGE = "one", "one-way", "bridge"
 #: As a number of restarts: every node that is not away.
 EVERY = 99
+#: Whether a cut resumes promptly. Some bugs need a link to stay silent after its healing.
+PROMPT_CUTS = (True, True, True, True, False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,31 +36,34 @@ class Decks:
     shapes: Sequence[str] = (*[ISOLATED] * 4, *[ONE_WAY] * 3, BRIDGE)
     #: How many of the remaining nodes restart, so that they meet the returning one with only what they have stored.
     restarts: Sequence[int] = (0, 0, 0, 1, EVERY)
-    ends: Sequence[End] = (*[End.FEW_WRITES] * 3, End.MANY_WRITES, End.EARLY, End.EARLY)
+    #: Whether an epoch ends at a random moment of its election.
+    early_ends: Sequence[bool] = (False, False, True)
     #: The calls a second around a change.
     bursts: Sequence[int] = (15, 60, 400)
     #: After so many epochs, the cluster recovers. Until then, a node returns only after the next has gone.
     chain: float = math.inf
+    #: Whether `nemesis.walk.situations` decides the rest. Otherwise a node leaves amid writes, and misses a few.
+    deals_situations: bool = True
 
 
-def _apart(*aims: Aim, ends: Sequence[End] = (End.FEW_WRITES, End.EARLY)) -> Decks:
-    return Decks(aims, (ISOLATED,), (0,), ends, chain=1)
+def _apart(*aims: Aim, early_ends: Sequence[bool] = (False, True)) -> Decks:
+    return Decks(aims, (ISOLATED,), (0,), early_ends, chain=1, deals_situations=False)
 
 
 #: By the `steps` of a scenario.
 DECKS: Mapping[str, Decks] = {
     MIXED: Decks(),
     LEADERS: Decks(aims=(Aim.LEADER,)),
-    RELAYS: Decks(aims=(Aim.LEADER,), shapes=(ISOLATED,), ends=(End.FEW_WRITES,)),
+    RELAYS: Decks(aims=(Aim.LEADER,), shapes=(ISOLATED,), early_ends=(False,)),
     # Absent nodes miss so little that they catch up from a log, and no restart discards what they then have in memory.
     # The chain is short because a node that got a snapshot has no log to offer, so one snapshot leads to the next.
-    ROTATIONS: Decks((Aim.LEADER, Aim.OTHER), (ISOLATED,), (0,), (End.FEW_WRITES,), bursts=(15,), chain=5),
+    ROTATIONS: replace(_apart(Aim.LEADER, Aim.OTHER, early_ends=(False,)), bursts=(15,), chain=5),
     SINGLE: _apart(Aim.LEADER, Aim.OTHER),
     ALL_NODES: _apart(Aim.ALL),
     # Nodes restart in parallel, so a crash of all gives a bug in recovery several chances at once.
     CRASHES: _apart(Aim.ALL, Aim.ALL, Aim.LEADER, Aim.OTHER),
     # Every election is over before the healing, so the walk is safe while a failover's duration is not known.
-    FAILOVERS: _apart(Aim.LEADER, ends=(End.FEW_WRITES,)),
+    FAILOVERS: _apart(Aim.LEADER, early_ends=(False,)),
 }
 
 

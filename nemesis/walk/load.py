@@ -18,6 +18,18 @@ class Load(Protocol):
         """Make at least so many calls a second, and keep some of the next grants."""
         return
 
+    def hurry(self, nodes: Collection[str]) -> None:
+        """Ask each of these nodes for a lock now, whatever the rate, and again until it grants one."""
+        return
+
+    def rush(self, node: str) -> None:
+        """Let each idle client of the node write now."""
+        return
+
+    def hush(self, nodes: Collection[str]) -> None:
+        """Send no write to exactly these nodes."""
+        return
+
     def avoid(self, nodes: Collection[str]) -> None:
         """Let the holders at these nodes only renew and check their locks."""
         return
@@ -26,13 +38,33 @@ class Load(Protocol):
         """Start to ask these nodes for the keys of earlier epochs."""
         return
 
+    def take_over(self, nodes: Sequence[str]) -> None:
+        """Start to ask these nodes only for the locks that have expired behind a node that is away."""
+        return
+
     @property
     def is_reading(self) -> bool:
+        return False
+
+    @property
+    def has_taken_over(self) -> bool:
+        """Whether the former holder of such a lock is still being asked about it."""
         return False
 
     def waiter(self) -> int | None:
         """Return a client that is queued for a lock, with another about to queue behind it."""
         return None
+
+
+class Floods(Protocol):
+    """Sends a node more writes at once than the workload has clients."""
+
+    async def ready(self, node: str) -> None: ...
+
+    def send(self, node: str, count: int) -> None: ...
+
+    def ebb(self, node: str) -> None:
+        """Take note that the node is about to return."""
 
 
 class OtherLoad(Load):

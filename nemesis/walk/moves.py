@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from cluster.faulty.power import Keeps
 from nemesis import kinds
@@ -33,6 +34,11 @@ def draw(kind: str, nodes: tuple[str, ...], draws: random.Random, **more: Value)
         return FaultSpec(kind, "follower", options=options)
     shape = "one" if kind == kinds.PARTITION else None
     return FaultSpec(kind, nodes, shape, options=options)
+
+
+def prompt(partition: FaultSpec) -> FaultSpec:
+    """Return the partition with links that work again as soon as it is healed."""
+    return replace(partition, options=tuple(sorted((*partition.options, (kinds.RESUME, kinds.PROMPT)))))
 
 
 def crash(kind: str, nodes: tuple[str, ...]) -> FaultSpec:

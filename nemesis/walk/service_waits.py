@@ -37,10 +37,12 @@ class Terrain:
     quorum: str | None = None
     #: Whether one node may lead the others. Independent servers are all alike.
     has_leader: bool = True
-    #: For how long a cut outlasts its failover, so that the leases of the holders behind it end.
+    #: For how long a fault outlasts its failover, so that the leases of the holders at its node end.
     lease_s: float = 0
     #: Whether an outage may rightly end a lock, as it may end a session.
     outages_end_locks: bool = False
+    #: Whether the run's events say which node leads.
+    probes_leader: bool = False
 
 
 class ServiceWaits:

@@ -5,16 +5,22 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Collection, Sequence
+from functools import partial
 
 from checker.claims.node_exits import EXIT
 from checker.claims.waits import has_worked
 from checker.history import Event
+
+WRITES = "acquire", "release"
 
 
 class ServiceWatch:
     """Follows the events of a run whose client i calls `seats[i % len(seats)]`."""
 
     def __init__(self, seats: Sequence[str], clients: int) -> None:
+        #: Called with the nodes whose grant is awaited, when the wait begins and whenever the leader changes.
+        self.hurry: Callable[[Collection[str]], object] = lambda _: None
+        self._awaited: Callable[[], Collection[str]] = tuple
         self.seats = tuple(seats[:clients])
         self.leader: str | None = None
         #: The nodes that have exited for good, so that waiting for them is futile.
@@ -31,6 +37,8 @@ class ServiceWatch:
         #: By node and kind of call, the position at which one last began, and at which one last worked.
         self._tried: dict[tuple[str, str], int] = {}
         self._worked: dict[tuple[str, str], int] = {}
+        #: The node of each client that has an acquire or a release open.
+        self._writing: dict[int, str] = {}
         self._changed = asyncio.Event()
 
     def see(self, event: Event) -> None:
@@ -40,6 +48,8 @@ class ServiceWatch:
             self._see_call(event, event.process % self._clients)
         elif event.f == "leader":
             self.leader = value["node"]
+            self.hurry(self._awaited())
+            self._changed.set()
         elif event.f == EXIT and "node" in value and not value.get("restarted"):
             self.exited.add(value["node"])
             self._changed.set()
@@ -50,7 +60,11 @@ class ServiceWatch:
             self._tried[node, event.f] = event.index
             if event.f == "acquire":
                 self._asked[client] = event.index
+            if event.f in WRITES:
+                self._writing[client] = node
             return
+        if event.f in WRITES:
+            self._writing.pop(client, None)
         self._changed.set()
         if has_worked(event):
             self._worked[node, event.f] = event.index
@@ -89,18 +103,27 @@ class ServiceWatch:
 
     async def any_serves(self, without: Collection[str], within_s: float) -> bool:
         """Return whether one of the other nodes grants a lock in time that is requested from now on."""
-        return await self._await_grants(any, without, within_s)
-
-    async def all_serve(self, without: Collection[str], within_s: float) -> bool:
-        """Return whether each of the other nodes grants a lock in time that is requested from now on."""
-        return await self._await_grants(all, without, within_s)
-
-    async def _await_grants(
-        self, enough: Callable[[list[bool]], bool], without: Collection[str], within_s: float
-    ) -> bool:
         since = self.position
-        nodes = [node for node in self.seats if node not in without]
-        return await self.until(lambda: enough([self._granted[node] > since for node in nodes]), within_s, without)
+        return await self._await_service(lambda: bool(self.serving_nodes(since, without)), since, without, within_s)
+
+    async def all_serve(self, without: Collection[str], within_s: float, since: int | None = None) -> bool:
+        """Return whether each of the other nodes grants a lock in time that is requested from now on, or `since`."""
+        since = self.position if since is None else since
+        return await self._await_service(lambda: not self.silent_nodes(since, without), since, without, within_s)
+
+    async def _await_service(
+        self, is_met: Callable[[], bool], since: int, without: Collection[str], within_s: float
+    ) -> bool:
+        self._awaited = partial(self.silent_nodes, since, without)
+        self.hurry(self._awaited())
+        try:
+            return await self.until(is_met, within_s, without)
+        finally:
+            self._awaited = tuple
+
+    def is_idle(self, node: str) -> bool:
+        """Return whether no client has a write open at the node."""
+        return node not in self._writing.values()
 
     async def until(self, is_met: Callable[[], bool], within_s: float, without: Collection[str] = ()) -> bool:
         """Return whether a condition on calls is met in time. The exit of a node that is not left out ends the wait."""

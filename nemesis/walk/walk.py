@@ -6,7 +6,8 @@ Faults on a timer let a cluster repair itself between them, so that a damaged no
    needed at once, and soon leads. Of five nodes two are away, and a random one of them returns.
 2. The node that has gone longest without a fault has the latest writes. Without a probe, it is taken for the leader.
 3. Clients write in a burst around each change, and little otherwise, since a snapshot would erase the damage.
-4. An epoch lasts until the remaining nodes serve and have answered for earlier keys, unless it is dealt an early end.
+4. An epoch lasts until the remaining nodes serve and have answered for earlier keys. It may be dealt an early end, or
+   one of the `situations`, which says how its node leaves, what it misses, and how it returns.
 5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. The checker
    decides that. Healing could repair the damage, so the faults stay for as long as in any other stall.
 
@@ -19,38 +20,45 @@ import asyncio
 import itertools
 import random
 import statistics
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
+from typing import NamedTuple
 
-from checker.faults.traits import Effect, traits
 from nemesis import kinds
 from nemesis.faults.clients import client_name
 from nemesis.injector import Fault
 from nemesis.nemesis import Nemesis
 from nemesis.partition_shapes import minority
-from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
-from nemesis.walk import moves
-from nemesis.walk.decks import BRIDGE, DECKS, ISOLATED, Aim, End, dealt
-from nemesis.walk.load import Load
+from nemesis.walk import moves, situations
+from nemesis.walk.decks import BRIDGE, DECKS, ISOLATED, PROMPT_CUTS, Aim, dealt
+from nemesis.walk.injections import Injections, now_s
+from nemesis.walk.load import Floods, Load
 from nemesis.walk.moves import MOVES, Part
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
+from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses, Situation
 
 #: The longest pause between two actions. It varies where in a node's batches, timers and snapshots a fault falls.
 PAUSE_S = 0.3
 #: How long a fault lasts under which a correct cluster need not serve.
 BRIEF_S = 4.0
-#: The calls a second while nodes return, and at most.
-LOW_RATE, FULL_RATE = 12, 5000
+#: The calls a second while a node must miss next to nothing, while nodes return, and at most.
+QUIET_RATE, LOW_RATE, FULL_RATE = 0.5, 12, 5000
 #: The grants after which an absent node may need a snapshot.
 MANY_GRANTS = 130
-#: A slow disk takes no second fault, and a kill there would lose even the unsynced files of the node's set-up.
-WITH_SLOW_DISKS = (kinds.POWER_CUT, kinds.PARTITION, kinds.PAUSE)
+#: The size of a flood, which comes on top of the writes of the node's own clients.
+FLOOD_CALLS = {InFlight.FEW: 16, InFlight.MANY: 120}
+#: The time in which a node accepts a flood, and that in which the probe shows a new leader.
+SETTLE_S = 0.5
 
 
-def _now_s() -> float:
-    return asyncio.get_running_loop().time()
+class _Absence(NamedTuple):
+    """A fault that keeps a node away, and the situation that was dealt for it, if any."""
+
+    fault: Fault
+    situation: Situation | None
 
 
 class Walk:
@@ -65,21 +73,22 @@ class Walk:
         watch: ServiceWatch,
         load: Load,
         waits: ServiceWaits,
+        floods: Floods | None = None,
     ) -> None:
         self._spec = spec
         self._terrain = terrain
-        self._nemesis = nemesis
         self._watch = watch
         self._load = load
         self._waits = waits
-        self._stream = f"{seed}/walk"
-        draws = self._draws = random.Random(self._stream)
-        self._numbers = itertools.count(1)
+        self._floods = floods
+        self._faults = Injections(nemesis, f"{seed}/walk", waits.note_cut)
+        draws = self._draws = random.Random(f"{seed}/walk")
         steps = str(dict(spec.options).get("steps", kinds.MIXED))
         decks = DECKS[steps]
         self._aims, self._shapes = dealt(decks.aims, draws), dealt(decks.shapes, draws)
-        self._restarts, self._ends = dealt(decks.restarts, draws), dealt(decks.ends, draws)
-        self._bursts = dealt(decks.bursts, draws)
+        self._restarts, self._early_ends = dealt(decks.restarts, draws), dealt(decks.early_ends, draws)
+        self._bursts, self._prompt_cuts = dealt(decks.bursts, draws), dealt(PROMPT_CUTS, draws)
+        self._situations = self._deal_situations() if decks.deals_situations else None
         self._away_max = minority(len(terrain.nodes))
         #: Which of the absent nodes returns. Peers back off for as long as one is away, so none may stay by chance.
         self._returns = dealt(range(self._away_max), draws)
@@ -88,9 +97,7 @@ class Walk:
         self._links = (self._chains and epoch % decks.chain > 0 for epoch in itertools.count())
         #: The nodes, starting with the one that has gone longest without a fault.
         self._queue = draws.sample(terrain.nodes, len(terrain.nodes))
-        #: The faults that keep nodes away, and the start of every active fault, by its ID.
-        self._away: list[Fault] = []
-        self._began_s: dict[str, float] = {}
+        self._away: list[_Absence] = []
         #: Whether every node that is not away has served since it returned, and how long each failover took.
         self._is_settled = False
         self._failovers_s: list[float] = []
@@ -100,24 +107,35 @@ class Walk:
         self._unused = set(spec.named_kinds)
         self._measures = steps == kinds.FAILOVERS and bool(moves.outages(spec.named_kinds))
         self._may_lead = set(terrain.nodes if self._measures and terrain.has_leader else ())
-        #: The tasks that heal the latest background fault, and the latest that has slowed the disks.
+        #: The task that heals the latest background fault.
         self._background: asyncio.Task[None] | None = None
-        self._slow_disks: asyncio.Task[None] | None = None
         self._tasks = asyncio.TaskGroup()
 
     async def run(self) -> bool:
         """Walk for the fault's duration, and then wait until every node serves again. Return whether all do."""
         await asyncio.sleep((self._spec.at_ns or 0) / 1e9)
         going = await self._settle()
-        end_s = _now_s() + self._spec.for_ns / 1e9
+        await self._await_leader()
+        end_s = now_s() + self._spec.for_ns / 1e9
         async with self._tasks:
-            while going and (_now_s() < end_s or self._owes_measurement()):
+            while going and (now_s() < end_s or self._owes_measurement()):
                 going = await self._epoch() and not (self._watch.exited or self._load.has_suspect)
         has_recovery_failed = not (going or self._away or self._is_settled)
         self._is_settled = False
         serving = not has_recovery_failed and await self._settle()
         await self._waits.await_survivors()
         return serving
+
+    def _deal_situations(self) -> Iterator[Situation]:
+        """Yield the situations that the scenario names, and then others."""
+        leases = Leases.END if self._terrain.lease_s else Leases.LAST
+        deck = situations.possible(self._spec.named_kinds, leases, floods=self._floods is not None)
+        names = dict(self._spec.options).get(kinds.SITUATIONS, ())
+        assert isinstance(names, tuple)
+        first = [one for name in names if (one := situations.BY_NAME[str(name)]) in deck]
+        yield from first
+        seen = (pair for one in first for pair in situations.pairs(one.aspects(leases)))
+        yield from situations.dealt(deck, leases, self._draws, seen)
 
     @property
     def _failover_s(self) -> float:
@@ -158,8 +176,24 @@ class Walk:
             return await self._settle() and await self._interrupt(replace(spec, target=(service,)), node, BRIEF_S)
         if shape != ISOLATED:
             return await self._cut_partly(replace(spec, shape=shape), node)
-        await self._take_away(None if aim is Aim.SAME and self._away else spec, node, next(self._restarts))
-        return await self._restart_recovered() and await self._outlast(next(self._ends))
+        if aim is Aim.SAME and self._away:
+            await self._take_away(None, node, next(self._restarts))
+            return await self._restart_recovered() and await self._outlast(Misses.FEW)
+        return await self._relay(spec, node)
+
+    async def _relay(self, spec: FaultSpec, node: str) -> bool:
+        """Take the node away entirely. A dealt situation chooses among the usual kinds of fault."""
+        situation = next(self._situations) if self._situations and spec.fault in LEAVES else None
+        if situation is not None:
+            spec = moves.draw(situation.leaves, (node,), self._draws)
+        await self._take_away(spec, node, next(self._restarts), situation)
+        if not await self._restart_recovered():
+            return False
+        if self._away and next(self._early_ends):
+            await self._watch.any_serves(self._out(), self._draws.uniform(0, 1.5 * self._failover_s))
+            self._is_settled = False
+            return True
+        return await self._outlast(Misses.FEW if situation is None else situation.misses)
 
     async def _prepare(self, shape: str, *, chained: bool) -> bool:
         """Let the nodes return that must be back before the next fault."""
@@ -180,7 +214,7 @@ class Walk:
         """Run a fault under which a correct cluster need not serve."""
         fault = await self._strike(spec, node)
         await self._pause(longest_s)
-        await self._heal(fault)
+        await self._faults.heal(fault)
         self._is_settled = False
         since = self._watch.position
         return await self._settle() and await self._read_back(since)
@@ -199,25 +233,26 @@ class Walk:
         await self._take_away(spec, node, 0)
         if spec.shape == BRIDGE and kinds.PAUSE in self._spec.named_kinds:
             # Both sides call an election meanwhile, and the node between them then gets their requests at once.
-            await self._last(moves.draw(kinds.PAUSE, (node,), self._draws), 1.5 * self._failover_s)
+            await self._faults.last(moves.draw(kinds.PAUSE, (node,), self._draws), 1.5 * self._failover_s)
             self._is_settled = False
-        end = next(self._ends)
-        served = await self._outlast(End.FEW_WRITES if end is End.EARLY else end)
+        served = await self._outlast(self._draws.choice((*[Misses.FEW] * 5, Misses.SNAPSHOT)))
         return served and (spec.shape != BRIDGE or await self._settle())
 
-    async def _take_away(self, spec: FaultSpec | None, node: str, restarts: int) -> None:
+    async def _take_away(
+        self, spec: FaultSpec | None, node: str, restarts: int, situation: Situation | None = None
+    ) -> None:
         """Begin the new faults, and only then end an old one. Otherwise this node could still update that one's."""
+        if spec is not None and len(self._away) == self._away_max > 1:
+            self._away.insert(0, self._away.pop(next(self._returns)))
         restart = self._restart([other for other in self._present() if other != node or spec is None][:restarts])
         stall = await self._hold_syncs(restart) or await self._hold_syncs(spec)
-        if (fault := await self._strike(spec, node)) is not None:
-            self._away.append(fault)
+        if (fault := await self._strike(spec, node, situation)) is not None:
+            self._away.append(_Absence(fault, situation))
             self._queue.sort(key=lambda name: name == node)
-        crash = None if restart is None else await self._inject(restart)
-        await self._heal(stall)
-        await self._heal(crash)
+        crash = None if restart is None else await self._faults.inject(restart)
+        await self._faults.heal(stall)
+        await self._faults.heal(crash)
         self._is_settled &= crash is None
-        if len(self._away) > self._away_max > 1:
-            self._away.insert(0, self._away.pop(next(self._returns)))
         await self._let_return(len(self._away) - self._away_max)
 
     async def _restart_recovered(self) -> bool:
@@ -232,7 +267,7 @@ class Walk:
             return False
         self._interrupted.difference_update(nodes)
         await self._pause()
-        await self._last(moves.crash(kinds.KILL, nodes), 0)
+        await self._faults.last(moves.crash(kinds.KILL, nodes))
         self._is_settled = False
         return True
 
@@ -240,68 +275,153 @@ class Walk:
         kind = next((kind for kind in (kinds.POWER_CUT, kinds.KILL) if kind in self._spec.named_kinds), None)
         return moves.crash(kind, tuple(nodes)) if kind and nodes else None
 
-    async def _let_return(self, count: int) -> None:
-        self._load.set_rate(LOW_RATE)
+    async def _let_return(self, count: int, also_idle: Collection[str] = ()) -> None:
+        self._load.set_rate(QUIET_RATE if self._is_quiet(self._away[count:]) else LOW_RATE)
         for _ in range(count):
-            await self._heal(self._away.pop(0))
+            fault = self._away.pop(0).fault
+            if self._floods is not None:
+                for node in fault.targets:
+                    self._floods.ebb(node)
+            await self._faults.heal(fault)
             self._is_settled = False
         self._load.avoid(self._out())
+        self._load.hush({*also_idle, *self._idle()})
 
-    async def _outlast(self, end: End) -> bool:
-        """Keep the topology until the epoch's end."""
+    def _idle(self) -> set[str]:
+        """Return the nodes that are away, and must have nothing in flight."""
+        idle = (fault for fault, situation in self._away if situation and situation.in_flight is InFlight.NOTHING)
+        return {node for fault in idle for node in fault.targets}
+
+    @staticmethod
+    def _is_quiet(away: Sequence[_Absence]) -> bool:
+        """Return whether one of these nodes must miss fewer writes than it has in flight."""
+        return any(one.situation is not None and one.situation.misses is Misses.LESS for one in away)
+
+    async def _outlast(self, misses: Misses) -> bool:
+        """Keep the topology until the node that has just left has missed so many writes."""
         if not self._away:  # the fault was skipped
             return await self._settle()
-        if end is End.EARLY:
-            await self._watch.any_serves(self._out(), self._draws.uniform(0, 1.5 * self._failover_s))
-            self._is_settled = False
-            return True
-        since = self._watch.position
+        since, (fault, situation) = self._watch.position, self._away[-1]
         if not await self._majority_serves():
             return False
-        if any(fault.kind == kinds.PARTITION for fault in self._away[-1:]):
-            await asyncio.sleep(self._terrain.lease_s)
+        # An election may begin all leases again.
+        expiry_s = now_s() + (self._terrain.lease_s if situation or fault.kind == kinds.PARTITION else 0)
+        if misses is Misses.SNAPSHOT and expiry_s > now_s():  # the writes fill the wait
+            await self._write_many()
+            self._load.set_rate(LOW_RATE)
+            misses = Misses.FEW
+        await asyncio.sleep(expiry_s - now_s())
+        if misses is Misses.LESS:
+            self._load.take_over(self._watch.serving_nodes(since, self._out()))
+            await self._await_answers()
+            return True
         if not await self._read_back(since):
             return False
-        if end is End.MANY_WRITES and not self._load.has_suspect:
-            self._load.set_rate(FULL_RATE)
-            await asyncio.gather(self._watch.await_grants(MANY_GRANTS, 3 * BRIEF_S), asyncio.sleep(BRIEF_S / 2))
+        if misses is Misses.SNAPSHOT and not self._load.has_suspect:
+            await self._write_many()
             return await self._waits.calls_work(self._watch.serving_nodes(since, self._out()), self._out())
         return True
 
+    async def _write_many(self) -> None:
+        self._load.set_rate(FULL_RATE)
+        await asyncio.gather(self._watch.await_grants(MANY_GRANTS, 3 * BRIEF_S), asyncio.sleep(BRIEF_S / 4))
+
+    async def _await_answers(self) -> None:
+        """Wait for the rivals' answers, and for those that a node which is cut off gives to the former holders."""
+        load, can_answer = self._load, any(one.fault.kind == kinds.PARTITION for one in self._away)
+        await self._watch.until(lambda: not (load.is_reading or (can_answer and load.has_taken_over)), 2 * BRIEF_S)
+
     async def _majority_serves(self) -> bool:
-        fault, began_s = self._away[-1], _now_s()
+        fault, began_s = self._away[-1].fault, now_s()
         after_swap = not self._is_settled and self._terrain.quorum != "fixed"
         served = await self._waits.fails_over(fault, self._out(), after_swap=after_swap)
-        self._failovers_s.append(_now_s() - began_s)
+        self._failovers_s.append(now_s() - began_s)
+        await self._await_leader()
         return served
+
+    async def _await_leader(self) -> None:
+        """Give the probe time to show the leader, at which the next fault aims."""
+        if self._terrain.probes_leader:
+            await self._watch.until(lambda: self._watch.leader not in (None, *self._out()), SETTLE_S)
 
     async def _read_back(self, since: int) -> bool:
         """Ask each node that has served since this history position for the keys of earlier epochs."""
         watch, out = self._watch, self._out()
         self._load.burst(LOW_RATE)
-        self._is_settled = await watch.until(lambda: not watch.silent_nodes(since, out), BRIEF_S)
+        self._is_settled = await watch.all_serve(out, BRIEF_S, since)
         if not (serving := watch.serving_nodes(since, out)):
             return True
         self._load.read_back(serving)
-        await watch.until(lambda: not self._load.is_reading, 2 * BRIEF_S)
+        await self._await_answers()
         return await self._waits.calls_work(serving, out)
 
     # Faults
 
-    async def _strike(self, spec: FaultSpec | None, node: str) -> Fault | None:
+    async def _strike(self, spec: FaultSpec | None, node: str, situation: Situation | None = None) -> Fault | None:
         """Inject an epoch's fault during a burst of writes, and perhaps during an operation of its node."""
         self._may_lead = set() if node == self._watch.leader else self._may_lead - {node}
+        stays_quiet = situation is not None and situation.misses is Misses.LESS
         rate = next(self._bursts)
-        self._load.burst(rate)
+        if situation is not None:
+            await self._ready(node, situation.in_flight)
+        if not (stays_quiet or self._is_quiet(self._away)):
+            self._load.burst(rate)
         async with asyncio.TaskGroup() as group:
             if (operation := self._operation(node)) is not None:
-                group.create_task(self._last(operation, 0))
-            await self._pause(PAUSE_S if self._chains else 1)
-            fault = None if spec is None else await self._inject(spec)
-        self._load.burst(rate)
-        await self._pause()
-        self._load.set_rate(LOW_RATE)
+                group.create_task(self._faults.last(operation))
+            if spec is None or not await self._begin_catch_up(node, situation):
+                await self._pause(PAUSE_S if self._chains else 1)
+            fault = None if spec is None else await self._leave(spec, node, situation)
+        if not (stays_quiet or self._is_quiet(self._away)):
+            self._load.burst(rate)
+            await self._pause()
+        self._load.set_rate(QUIET_RATE if stays_quiet else LOW_RATE)
         return fault
+
+    async def _ready(self, node: str, in_flight: InFlight) -> None:
+        if in_flight is InFlight.NOTHING:
+            self._load.hush({node, *self._idle()})
+            await self._watch.until(partial(self._watch.is_idle, node), SETTLE_S)
+        elif self._floods is not None:
+            await self._floods.ready(node)
+
+    async def _begin_catch_up(self, leaving: str, situation: Situation | None) -> bool:
+        """Let the next node return now if it must be catching up when this one leaves. Return whether it must."""
+        if not self._away or len(self._away) < self._away_max:
+            return False
+        fault, own = self._away[0]
+        if own is None or own.follows is not Follows.INTERRUPTED:
+            return False
+        await self._let_return(1, [leaving] if situation and situation.in_flight is InFlight.NOTHING else [])
+        self._load.hurry(fault.targets)
+        await self._pause(PAUSE_S / self._draws.choice((1, 3, 10)))
+        return True
+
+    async def _leave(self, spec: FaultSpec, node: str, situation: Situation | None) -> Fault | None:
+        """Inject a fault, and give its node the writes that it must have in flight."""
+        # A node must be catching up when it is interrupted.
+        is_interrupted = situation is not None and situation.follows is Follows.INTERRUPTED
+        if spec.fault == kinds.PARTITION and (is_interrupted or next(self._prompt_cuts)):
+            spec = moves.prompt(spec)
+        if situation is None or situation.in_flight is InFlight.NOTHING:
+            return await self._faults.inject(spec)
+        send = partial(self._send_writes, node, situation.in_flight)
+        if spec.fault != kinds.KILL:
+            return await self._faults.inject(spec, send)
+        if kinds.PARTITION not in self._spec.named_kinds:
+            send()
+            return await self._faults.inject(spec)
+        # A dead node accepts nothing, and a connected one confirms a write too soon to be killed in time.
+        cut = await self._faults.inject(moves.prompt(moves.draw(kinds.PARTITION, (node,), self._draws)), send)
+        await asyncio.sleep(SETTLE_S / 2 if situation.in_flight is InFlight.MANY else 0)
+        fault = await self._faults.inject(spec)
+        await self._faults.heal(cut)
+        return fault
+
+    def _send_writes(self, node: str, in_flight: InFlight) -> None:
+        self._load.rush(node)
+        if self._floods is not None:
+            self._floods.send(node, FLOOD_CALLS[in_flight])
 
     def _victim(self, aim: Aim) -> str:
         present = self._present()
@@ -329,11 +449,11 @@ class Walk:
         spec = moves.draw(kind, tuple(nodes), self._draws)
         if kind == kinds.CLIENT_KILL and (waiter := await self._waiter()) is not None:
             spec = replace(spec, target=(client_name(waiter),))
-        fault = await self._inject(spec)
+        fault = await self._faults.inject(spec)
         seconds = self._draws.uniform(1, max(BRIEF_S / 2, 1.5 * self._failover_s))
-        self._background = self._tasks.create_task(self._heal_after(fault, seconds))
+        self._background = self._tasks.create_task(self._faults.heal(fault, seconds))
         if kind == kinds.DISK_SLOW:
-            self._slow_disks = self._background
+            self._faults.slow_disks = self._background
         await self._pause(1)
 
     async def _waiter(self) -> int | None:
@@ -343,46 +463,21 @@ class Walk:
         await asyncio.sleep(PAUSE_S)
         return waiter
 
-    async def _last(self, spec: FaultSpec, seconds: float) -> None:
-        await self._heal_after(await self._inject(spec), seconds)
-
-    async def _heal_after(self, fault: Fault | None, seconds: float) -> None:
-        await asyncio.sleep(seconds)
-        await self._heal(fault)
-
-    async def _inject(self, spec: FaultSpec) -> Fault | None:
-        if self._slow_disks is not None and spec.fault not in WITH_SLOW_DISKS:
-            await self._slow_disks
-        number = next(self._numbers)
-        began_s = _now_s()
-        planned = PlannedFault(f"w{number}", spec, 0, 0, f"{self._stream}/{number}")
-        fault = await self._nemesis.inject(planned)
-        if fault is not None:
-            self._began_s[fault.id] = began_s
-        return fault
-
     async def _hold_syncs(self, spec: FaultSpec | None) -> Fault | None:
         """Stall the disks that are about to lose power. A write is unsynced for too short a time to hit by chance."""
         if spec is None or spec.fault != kinds.POWER_CUT or "before" in spec.given():
             return None
         if not self._is_settled or kinds.DISK_STALL not in self._spec.named_kinds:
             return None
-        stall = await self._inject(FaultSpec(kinds.DISK_STALL, spec.target))
+        stall = await self._faults.inject(FaultSpec(kinds.DISK_STALL, spec.target))
         self._interrupted.update(() if stall is None else stall.targets)
         self._load.burst(LOW_RATE)
         await asyncio.sleep(1)
         return stall
 
-    async def _heal(self, fault: Fault | None) -> None:
-        if fault is not None:
-            await self._nemesis.heal(fault)
-            began_s = self._began_s.pop(fault.id)
-            if traits(fault.kind).effect is Effect.LOSES_PACKETS:
-                self._waits.note_cut(_now_s() - began_s)
-
     def _out(self) -> set[str]:
         """Return the nodes that are away. The node in the middle of a bridge is not."""
-        return {node for fault in self._away if fault.detail.get("shape") != BRIDGE for node in fault.targets}
+        return {node for fault, _ in self._away if fault.detail.get("shape") != BRIDGE for node in fault.targets}
 
     def _present(self) -> Sequence[str]:
         out = self._out()

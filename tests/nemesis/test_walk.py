@@ -9,12 +9,15 @@ import pytest
 from checker.history import NEMESIS, Event
 from cluster.places.sim.loop import VirtualLoop
 from fencepost.runs import event_loop
+from nemesis import step_signals
 from nemesis.injector import Fault
 from nemesis.spec import FaultSpec, validate
+from nemesis.walk.decks import DECKS
 from nemesis.walk.load import OtherLoad
 from nemesis.walk.moves import MOVES
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
+from nemesis.walk.situations import LEAVES
 from nemesis.walk.walk import LOW_RATE, Walk
 
 PATIENCE_S = 100
@@ -36,6 +39,8 @@ class Cluster(OtherLoad):
         self.probed, self.leader, self.leaders = probed, None, []
         #: Whether there is a lull, and whether there was one at each fault and at each healing.
         self.lull, self.struck_in_lull, self.healed_in_lull = False, [], []
+        #: What the walk has done, in order.
+        self.log, self.hushed = [], set()
         self.changed_s = self.served_s = self.silence_s = self.now_s = 0
 
     def set_rate(self, rate):
@@ -45,10 +50,25 @@ class Cluster(OtherLoad):
         self.lull = False
 
     def read_back(self, nodes):
+        self.log.append("read back")
         self.asked.append((set(nodes), set(self.nodes).difference(*self.active.values())))
+
+    def hush(self, nodes):
+        self.hushed = set(nodes)
+
+    async def ready(self, node):
+        pass
+
+    def send(self, node, count):
+        self.log.append(f"{count} writes")
+
+    def ebb(self, node):
+        pass
 
     async def inject(self, planned):
         spec = planned.spec
+        self.log.append(spec.fault + " in silence" * (spec.target == tuple(self.hushed)))
+        step_signals.applied()
         self.specs.append(spec)
         self.struck_in_lull.append(self.lull)
         self.leaders.append(self.leader)
@@ -58,6 +78,7 @@ class Cluster(OtherLoad):
         return Fault(planned.id, spec.fault, targets, {"shape": spec.shape}, spec, "")
 
     async def heal(self, fault):
+        self.log.append(f"end {fault.kind}")
         del self.active[fault.id]
         self.healed_in_lull.append(self.lull)
         self.changed_s = self.now_s
@@ -83,14 +104,15 @@ class Cluster(OtherLoad):
                 for node, type in itertools.product(sorted(up), ("invoke", "ok")):
                     watch.see(Event(next(positions), 0, self.nodes.index(node), type, "acquire", "k"))
 
-    def walked(self, kinds=("kill",), seconds=120, seed=0, steps="mixed", **terms):
+    def walked(self, kinds=("kill",), seconds=120, seed=0, steps="mixed", situations=(), **terms):
         async def run():
             watch = ServiceWatch(self.nodes, len(self.nodes))
             clients = asyncio.create_task(self.serve(watch))
-            spec = FaultSpec("random", for_ns=seconds * 10**9, options=(("kinds", tuple(kinds)), ("steps", steps)))
+            options = ("kinds", tuple(kinds)), ("situations", tuple(situations)), ("steps", steps)
+            spec = FaultSpec("random", for_ns=seconds * 10**9, options=options)
             terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",), **terms)
             waits = ServiceWaits(terrain, watch, self, lambda *event: self.given_up.append(event))
-            await Walk(spec, seed, terrain, self, watch, self, waits).run()
+            await Walk(spec, seed, terrain, self, watch, self, waits, self).run()
             clients.cancel()
 
         event_loop.run(run(), VirtualLoop)
@@ -105,7 +127,7 @@ def test_the_service_sets_the_pace():
 
 
 def test_faults_meet_a_burst_and_nodes_return_under_little_load():
-    cluster = Cluster().walked(("partition",), seconds=300)
+    cluster = Cluster().walked(("partition",), seconds=300, situations=["partition+busy+behind+leads"] * 300)
     assert not any(cluster.struck_in_lull)
     assert all(cluster.healed_in_lull)
 
@@ -276,3 +298,35 @@ def test_each_kind_comes_once_before_any_is_repeated():
 def test_a_clock_jumps_before_a_kill_takes_its_node_away():
     for seed in range(5):
         assert [spec.fault for spec in Cluster().walked(("kill", "clock"), 5, seed).specs[:2]] == ["clock", "kill"]
+
+
+@pytest.fixture
+def no_restarts(monkeypatch):
+    monkeypatch.setitem(DECKS, "relays", replace(DECKS["relays"], restarts=(0,)))
+
+
+@pytest.mark.parametrize(
+    ("situation", "expected"),
+    [
+        ("pause+idle+behind+leads", ["pause in silence", "read back", "partition", "16 writes", "end pause"]),
+        ("pause+flooded+ahead+leads", ["pause", "120 writes", "partition", "16 writes", "end pause"]),
+        ("pause+busy+behind+interrupted", ["pause", "16 writes", "read back", "end pause", "partition"]),
+        ("kill+flooded+behind+leads", ["partition", "120 writes", "kill", "end partition", "read back"]),
+    ],
+)
+@pytest.mark.usefixtures("no_restarts")
+def test_a_situation_decides_how_a_node_leaves_and_returns(situation, expected):
+    cluster = Cluster().walked(LEAVES, 10, steps="relays", situations=[situation, "partition+busy+behind+leads"])
+    assert cluster.log[:5] == expected
+    assert not cluster.hushed
+
+
+@pytest.mark.usefixtures("no_restarts")
+def test_no_burst_meets_a_node_that_must_stay_ahead():
+    situations = ["pause+flooded+ahead+leads"] + ["pause+busy+behind+leads"] * 2
+    assert Cluster().walked(LEAVES, 20, steps="relays", situations=situations).struck_in_lull[:3] == [True, True, False]
+
+
+def test_most_cuts_resume_promptly_and_each_says_so():
+    specs = Cluster().walked(("partition",), 300, steps="relays").specs
+    assert 0.8 <= sum(spec.given().get("resume") == "prompt" for spec in specs) / len(specs) < 0.95

@@ -255,3 +255,45 @@ def test_a_late_release_that_frees_the_next_holders_lock_gets_a_third_holder(che
 
     history = history_of(respond, replace(SPEC, clients=18, lease_ms=3000, rate=60), seconds=60)
     assert bool(checker.check(checker.History.of(history), ["mutual-exclusion"]).violated) != checks_token
+
+
+def slow_history(order, respond=None):
+    """Return the calls from 5 s on, when the rate drops to next to nothing and `order` is given."""
+
+    class Slow(Walked):
+        def op(self, ctx):
+            if ctx.time >= 5 * S and self.next_ns:
+                self.next_ns = 0
+                self.set_rate(0.001)
+                order(self)
+            return steady.Steady.op(self, ctx)
+
+    return [one for one in invokes(Slow().history(respond or LockService(0))) if 5 * S <= one.time < 15 * S]
+
+
+def test_a_hurried_node_is_asked_at_once_and_only_until_it_grants():
+    (call,) = (one for one in slow_history(lambda load: load.hurry(["n2"])) if one.f == "acquire")
+    assert (call.node, call.time < 5.2 * S) == ("n2", True)
+
+
+def test_a_hurried_node_that_fails_is_asked_again_but_ever_more_rarely():
+    service = LockService(0)
+
+    def respond(call, now):
+        return (MS, Outcome("fail", error="no leader")) if now >= 5 * S else service(call, now)
+
+    times = [one.time / S for one in slow_history(lambda load: load.hurry(["n2"]), respond) if one.f == "acquire"]
+    assert sum(time < 7 for time in times) > 2 * sum(time > 13 for time in times) > 0
+
+
+def test_each_client_of_a_rushed_node_writes_at_once():
+    calls = [one for one in slow_history(lambda load: load.rush("n1")) if one.f == "acquire"]
+    assert [(one.node, one.time < 5.2 * S) for one in calls] == [("n1", True)] * 3
+
+
+def test_a_hushed_node_gets_no_write():
+    def order(load):
+        load.set_rate(100)
+        load.hush(["n1"])
+
+    assert {one.node for one in slow_history(order) if one.f in ("acquire", "release")} == {"n2", "n3"}

@@ -28,6 +28,33 @@ class NodeActivity:
     _gap_ns: float = STALL_NS
     #: Since when its clients have called it without getting an answer.
     _owed_ns: int | None = None
+    #: While its grant is awaited: the clients that have asked for one, and when the first and the last did.
+    _askers: set[int] | None = None
+    _asked_ns: tuple[int, int] = (0, 0)
+
+    def await_grant(self) -> None:
+        self._askers = set()
+
+    def saves_clients(self, now: int) -> bool:
+        """Return whether its idle clients are needed to ask for the awaited grant. Any call may hang meanwhile."""
+        return self._askers is not None and self.is_crowded(now)
+
+    def needs_asker(self, now: int) -> bool:
+        """Return whether another client should ask for the awaited grant. A long silence is probed ever more rarely."""
+        if self._askers is None:
+            return False
+        first_ns, last_ns = self._asked_ns
+        pause_ns = STALL_NS if self._askers.isdisjoint(self.calls_ns) else STUCK_NS
+        return not self._askers or now >= last_ns + max(pause_ns, (last_ns - first_ns) // 8)
+
+    def note_asker(self, client: int, now: int) -> None:
+        if self._askers is not None:
+            self._asked_ns = self._asked_ns[0] if self._askers else now, now
+            self._askers.add(client)
+
+    def note_grant(self, client: int) -> None:
+        if self._askers is not None and client in self._askers:
+            self._askers = None
 
     def is_crowded(self, now: int) -> bool:
         """Return whether its idle clients must stay in reserve."""

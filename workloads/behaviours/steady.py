@@ -101,6 +101,7 @@ class Steady:
         self._is_walked = self._trusts_leases = False
         self._after_silence: set[str] = set()
         self._away: Collection[str] = ()
+        self._hushed: Collection[str] = ()
         #: When some client may next have a call to make, unless an event comes first.
         self._idle_ns = [0] * spec.clients
 
@@ -122,6 +123,20 @@ class Steady:
         self.set_rate(max(rate, self._spec.rate))
         self._keep_next_grants()
 
+    def hurry(self, nodes: Collection[str]) -> None:
+        for name in nodes:
+            self._nodes[name].await_grant()
+        self._wake()
+
+    def rush(self, node: str) -> None:
+        for client in self._clients:
+            client.is_rushed = client.node == node and client.call is None
+        self._wake()
+
+    def hush(self, nodes: Collection[str]) -> None:
+        self._hushed = nodes
+        self._wake()
+
     def avoid(self, nodes: Collection[str]) -> None:
         for client in self._clients:
             is_new = client.node in nodes and client.node not in self._away
@@ -135,13 +150,20 @@ class Steady:
     def read_back(self, nodes: Sequence[str]) -> None:
         self._read_back.drop_questions(self._nodes)
         self._ask(nodes)
-        self._read_back.take_over([hold.key for hold in self._stranded()], nodes)
+        self.take_over(nodes)
         self.ledger.next_epoch(nodes)
+
+    def take_over(self, nodes: Sequence[str]) -> None:
+        self._read_back.take_over([hold.key for hold in self._stranded()], nodes)
+        self._wake()
 
     @property
     def is_reading(self) -> bool:
-        has_taken_over = any(hold.is_takeover for client in self._clients for hold in client.holds)
-        return has_taken_over or self._read_back.awaits_answers(self._clients)
+        return self._read_back.awaits_answers(self._clients)
+
+    @property
+    def has_taken_over(self) -> bool:
+        return any(hold.is_takeover for client in self._clients for hold in client.holds)
 
     def waiter(self) -> int | None:
         latest_ns = max(client.called_ns for client in self._clients)
@@ -177,25 +199,41 @@ class Steady:
         """Return the client's call if one is due, or else when (ns) to look again."""
         if client.calls == self._spec.operations:
             return now + IDLE_NS
+        if client.is_rushed:
+            client.is_rushed = False
+            return self._acquire(client, self._write(client))
         if now < client.rested_ns:
             return client.rested_ns
-        if (upkeep := client.upkeep(now, self._spec.lease_ms, ending=self._ending)) is not None:
-            return upkeep
-        if client.is_rival and client.holds:
+        node = None if client.node in (None, *self._away) or self._ending else self._nodes[client.node]
+        writes = self._ending or client.node not in self._hushed
+        if node is None or not node.saves_clients(now):
+            upkeep = client.upkeep(now, self._spec.lease_ms, ending=self._ending, writes=writes)
+            if upkeep is not None:
+                return upkeep
+        if not writes or (client.is_rival and client.holds):
             return now + IDLE_NS
         if (request := self._read_back.take(client, now, ending=self._ending)) is not None:
             return self._acquire(client, request)
         if client.awaited:
             client.rested_ns = now + IDLE_NS
             return self._acquire(client, Request(next(self._fresh)))
+        if self._ending:
+            return now + IDLE_NS
+        if node is not None and node.needs_asker(now):
+            node.note_asker(client.thread, now)
+            return self._acquire(client, self._write(client))
         turns_per_s = self._rate / self._spec.clients / 2
         if now < (due_ns := client.turn_ns + round(client.intervals * 1e9 / turns_per_s)):
             return due_ns
-        if self._ending or self._sits_out(client, now):
+        if self._sits_out(client, now):
             return now + IDLE_NS
         client.turn_ns = now
         client.intervals = self._draws.uniform(0, 2)
         return self._acquire(client, self._turn(client))
+
+    def _write(self, client: Client) -> Request:
+        """Return a request that any node which serves must grant."""
+        return Request(next(self._fresh), on_grant=None if client.is_rival else partial(self._written, client))
 
     def _sits_out(self, client: Client, now: int) -> bool:
         if client.node in self._away and not client.is_rival:
@@ -247,7 +285,7 @@ class Steady:
 
     def _stranded(self) -> list[Hold]:
         """Return the locks whose lease has ended, and whose holders can ask only a node that is away."""
-        if not (self._trusts_leases and self._scripts and self._spec.asks):
+        if not (self._trusts_leases and self._scripts):
             return []
         now = max(client.called_ns for client in self._clients)
         holds = (hold for client in self._clients if client.node in self._away for hold in client.holds)
@@ -357,6 +395,7 @@ class Steady:
 
     def _granted(self, client: Client, request: Request, hold: Hold) -> None:
         client.awaited = client.awaited and hold.asked_ns < self._end_ns
+        self._nodes[client.node].note_grant(client.thread)
         stranded = self._stranded() if request.step in (TAKE_OVER, MUST_BE_HELD) else ()
         if overtaken := next((other for other in stranded if other.key == hold.key), None):
             self._take_over(overtaken, hold)
@@ -463,7 +502,7 @@ class Steady:
 
     def _is_done(self, now: int) -> bool:
         """Release the kept locks once the questions are over, and return whether that has happened."""
-        if now < self._questions_end_ns and self.is_reading:
+        if now < self._questions_end_ns and (self.is_reading or self.has_taken_over):
             return False
         self._read_back.drop_questions(self._nodes)
         for client in self._clients:

@@ -68,19 +68,21 @@ class Client:
     calls: int = 0
     is_failing: bool = False
     has_abandoned: bool = False
+    #: Whether it must write at once, whatever the rate.
+    is_rushed: bool = False
     #: Whether it has yet to be granted a lock in the roll call.
     awaited: bool = False
 
     def hold_of(self, key: str | None) -> Hold | None:
         return next((hold for hold in self.holds if hold.key == key), None)
 
-    def upkeep(self, now: int, lease_ms: int, *, ending: bool) -> Op | None:
+    def upkeep(self, now: int, lease_ms: int, *, ending: bool, writes: bool = True) -> Op | None:
         """Return the release, renewal or check that is due, if any."""
         # A new leader should begin with grants, whose loss shows.
         postpones = self.is_failing and not (self.is_rival or ending) and len(self.holds) <= KEPT_MAX + 1
         for hold in self.holds:
             if hold.release_ns <= now:
-                if not postpones:
+                if writes and not postpones:
                     return Op(self.thread, "release", hold.key, hold.grant)
             elif hold.renew_ns is not None and hold.renew_ns <= now:
                 return Op(self.thread, "renew", hold.key, {**hold.grant, "lease_ms": lease_ms})

@@ -52,17 +52,17 @@ EPOCHS = Mode(
     count=2,
     failovers=16,
 )
-#: A real cluster manages few epochs, and mixed ones seldom give the same sort several times in a row. So these two
-#: modes have one sort each. Here a deposed leader returns to a node that may have restarted, and to no other.
-RELAYS = Mode(kinds.RELAYS, 60, _OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=8)
+#: Deals the `situations`. A real cluster manages few epochs, and mixed ones spend most on other things.
+SITUATIONS = Mode(kinds.RELAYS, 60, _OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=12)
+#: The same with leases that end while a node is away.
+EXPIRIES = Mode(kinds.RELAYS, 30, _OUTAGES, failovers=5, brief_lease=True)
 #: With two nodes away, one may return under a leader that has itself caught up meanwhile. Kills cause no TCP backoff.
 ROTATIONS = Mode(kinds.ROTATIONS, 70, (kinds.KILL,), failovers=16, nodes_min=5)
 #: No election restarts the leases or empties the queues.
 LEASES = Mode(kinds.SINGLE, 15, (kinds.CLIENT_KILL, kinds.CLIENT_PAUSE), brief_lease=True)
-RENEWALS = Mode(kinds.RELAYS, 20, _OUTAGES, brief_lease=True)
 _OTHERS = tuple(kind for kind in MOVES if kind not in (*EPOCHS.main, *LEASES.main))
 HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, count=4, rate=50)
 
 #: The *lap* of a plain cluster, and that of a slower one with faulty disks and links.
-PLAIN_LAP = ROTATIONS, CRASHES, ROTATIONS, RELAYS, LEASES
-EQUIPPED_LAP = EPOCHS, EPOCHS, HINDRANCES, RENEWALS, CRASHES, EPOCHS, HINDRANCES
+PLAIN_LAP = ROTATIONS, SITUATIONS, CRASHES, ROTATIONS, EXPIRIES, SITUATIONS, LEASES
+EQUIPPED_LAP = EPOCHS, EXPIRIES, EPOCHS, HINDRANCES, CRASHES, EPOCHS, HINDRANCES

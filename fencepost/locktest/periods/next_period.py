@@ -23,6 +23,7 @@ from fencepost.locktest.periods import abandoned_keys, modes, periods
 from fencepost.locktest.periods.abandoned_keys import Abandoned, AbandonedKeys, Taken
 from fencepost.locktest.periods.bounds import Measurements
 from fencepost.locktest.periods.modes import Mode
+from fencepost.locktest.periods.situation_counts import SituationCounts
 from fencepost.scenario import Scenario
 from nemesis.kinds import RANDOM
 from nemesis.walk.moves import outages
@@ -64,7 +65,8 @@ class Period:
 
 
 class Chooser:
-    def __init__(self, plan: Plan, *, replays: bool) -> None:
+    def __init__(self, plan: Plan, situations: SituationCounts, *, replays: bool) -> None:
+        self._situations = situations
         self._plan = plan
         self._replays = replays
         self.measurements = Measurements(declared_s=plan.base.recovery_ns / 1e9)
@@ -107,7 +109,7 @@ class Chooser:
         left_s = max(periods.SHORTEST_S, seconds - 3 * self.measurements.usual_failover_s)  # to finish the last epoch
         sized = replace(mode, seconds=round(min(left_s, wanted_s, PERIOD_S_MAX)))
         scenario = periods.draw(self._plan, named, draws, self.measurements.bounds(named, self.boot_s), sized)
-        scenario = replace(scenario, name=_name(cluster, number))
+        scenario = self._situations.deal(self._plan, replace(scenario, name=_name(cluster, number)), draws)
         if not named:  # a replay of a bug that needs only load
             return _without_faults(scenario)
         return Period(Case(RANDOM_FAULTS, f"random faults ({', '.join(named)})", scenario, cause_of=_cause), mode)

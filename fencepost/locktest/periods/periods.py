@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from checker.bounds import CALL_S, GRACE_NS
 from checker.claims import progress, recovery, unexpected_exceptions
 from checker.faults.exemptions import RENEWED_WITH_LEFT
+from checker.faults.traits import Unsynced, traits
 from cluster import systems
 from cluster.libraries.adapter_metadata import CLOCKS
 from cluster.places.base import DISK_FAULTS, SHAPING, Capability
@@ -79,7 +80,7 @@ def ruled_out(plan: Plan) -> dict[str, str]:
     elif CLOCKS in plan.subject.adapter.unpromised:
         reasons[kinds.CLOCK] = "the adapter lists clocks as unpromised"
     if promises.fsync == "deferred" or "restart" not in promises.survives:
-        losing = kinds.POWER_CUT, kinds.DISK_SLOW, kinds.DISK_FULL, kinds.DISK_ERROR
+        losing = (kind for kind in MOVES if traits(kind).unsynced is not Unsynced.KEPT)
         reasons |= dict.fromkeys(losing, "the lock does not promise to store a write before it confirms it")
     if plan.no_disks is not None:
         reasons |= dict.fromkeys(filter(is_on_disk, MOVES), plan.no_disks)

@@ -77,7 +77,7 @@ class Searcher:
         self._state = state
         self.totals = Totals(plan.base.seed)
         self._gaps = Gaps(self.totals, len(plan.nodes))
-        self._chooser = Chooser(plan, replays=spec.kinds is not None)
+        self._chooser = Chooser(plan, self.totals.situations, replays=spec.kinds is not None)
         self._first: Period | None = None
         self.log = SearchLog(state.log, executor.folder.path, began_s)
         usable = periods.usable_kinds(plan)
@@ -353,6 +353,8 @@ class Searcher:
             omissions.not_tested(EXPIRY, "the search ended before one had to expire")
         if self._gaps.owes_full_crash and self.spec.kinds is None:
             omissions.not_tested(FULL_CRASH, "search for longer to see whether locks survive one")
+        if self.spec.kinds is None and (missing := self.totals.situations.describe_missing()):
+            omissions.note(missing)
         if shortfall := self._gaps.shortfall(self.plan.subject.promises, with_faults=self.spec.kinds != ()):
             self.problems.append((Exit.COVERAGE, shortfall))
 

@@ -9,6 +9,7 @@ from checker.chance_counts import FaultCounts, of_exclusion, total
 from checker.chances import verdicts
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.activity import ActivityLog
+from fencepost.locktest.periods.situation_counts import SituationCounts
 from fencepost.locktest.results.search_figures import SearchFigures
 from nemesis.kinds import KINDS, TargetType
 
@@ -25,6 +26,7 @@ class Totals:
     faults: Counter[str] = field(default_factory=Counter)
     verdicts: Counter[str] = field(default_factory=Counter)
     chances: dict[str, FaultCounts] = field(default_factory=dict)
+    situations: SituationCounts = field(default_factory=SituationCounts)
     _activity: ActivityLog = field(default_factory=ActivityLog)
 
     def add(self, attempt: Attempt) -> None:
@@ -39,6 +41,7 @@ class Totals:
         self.verdicts[str(attempt.outcome.verdict)] += 1
         self.chances = total([self.chances, attempt.chances])
         self._activity.add(attempt.evidence.history)
+        self.situations.add(attempt.evidence.history, timeline)
 
     @property
     def node_faults(self) -> int:
@@ -57,5 +60,6 @@ class Totals:
             faults=dict(self.faults.most_common()),
             verdicts=dict(self.verdicts),
             activity=self._activity.figures(self.faults),
+            situations=self.situations.figures(),
             sight=verdicts.sight(self.chances),
         )

@@ -54,6 +54,8 @@ class SearchFigures(msgspec.Struct, frozen=True):
     activity: Activity | None = None
     #: An older form of the test's `chances`.
     sight: dict[str, Sight] = {}
+    #: How often each possible pair of a situation's aspects has occurred, by a name such as "pause+flooded".
+    situations: dict[str, int] = {}
 
     @property
     def table(self) -> list[list[str]]:

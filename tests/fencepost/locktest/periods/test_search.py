@@ -69,7 +69,9 @@ def test_clusters_end_until_the_machine_carries_the_others():
 
     result, names = search(periods=10, room=room)
     clusters = [name.split(".")[1] for name in names]
-    assert (result.exit_code, len(set(clusters[:6])), len(set(clusters[-3:]))) == (0, 3, 1)
+    assert (result.exit_code, set(clusters[:6])) == (0, {"1", "2", "3"})
+    assert clusters[6:] == sorted(clusters[6:])
+    assert len(set(clusters[6:]) & set(clusters[:6])) == 1
 
 
 @pytest.mark.parametrize("needed", [(), ("pause",), ("kill", "partition")])

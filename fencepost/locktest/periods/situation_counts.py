@@ -1,0 +1,81 @@
+"""Counts the pairs of aspects that a search's situations have had, so that each period begins with the missing ones."""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+
+from checker import History
+from checker.timeline import Timeline
+from fencepost.locktest.clusters.cases import Plan
+from fencepost.locktest.periods import modes, periods
+from fencepost.locktest.periods.absences import Absences
+from fencepost.runs import floods
+from fencepost.runs.walk_driver import outlasted_s
+from fencepost.scenario import Scenario, fault_plan
+from nemesis import kinds
+from nemesis.partition_shapes import minority
+from nemesis.walk import situations
+from nemesis.walk.decks import DECKS
+from nemesis.walk.situations import Follows, Leases, Pair
+
+#: So many situations have all pairs. The walk deals any further ones itself.
+DEALT_MAX = 14
+#: How many missing pairs the output names.
+NAMED_MAX = 3
+
+
+@dataclass(slots=True)
+class SituationCounts:
+    _counts: Counter[Pair] = field(default_factory=Counter)
+    #: Known once a period has been dealt its situations.
+    _possible: list[Pair] = field(default_factory=list)
+
+    def add(self, history: History, timeline: Timeline) -> None:
+        for pairs in Absences(history, timeline).pairs():
+            self._counts.update(pairs)
+
+    def deal(self, plan: Plan, period: Scenario, draws: random.Random) -> Scenario:
+        """Return the period with the situations that it begins with, if its walk has any."""
+        self._possible = list(dict.fromkeys(_possible_pairs(plan)))
+        if not period.nemesis or not DECKS[str(period.nemesis[0].given()["steps"])].deals_situations:
+            return period
+        (walk,) = period.nemesis
+        leases = _leases(plan, period)
+        if not (deck := situations.possible(walk.named_kinds, leases, floods=floods.is_possible(period))):
+            return period
+        first = itertools.islice(situations.dealt(deck, leases, draws, self._counts), DEALT_MAX)
+        options = sorted((*walk.options, (kinds.SITUATIONS, tuple(one.name for one in first))))
+        return replace(period, nemesis=(replace(walk, options=tuple(options)),))
+
+    def figures(self) -> dict[str, int]:
+        return {"+".join(pair): self._counts[pair] for pair in self._possible}
+
+    def describe_missing(self) -> str | None:
+        if not (missing := [name for name, count in self.figures().items() if not count]):
+            return None
+        named = ", ".join(missing[:NAMED_MAX]) + ", ..." * (len(missing) > NAMED_MAX)
+        return f"{len(missing)} of {len(self._possible)} situations of a lost node did not occur: {named}"
+
+
+def _leases(plan: Plan, period: Scenario) -> Leases:
+    return Leases.END if outlasted_s(period, plan.subject.promises) else Leases.LAST
+
+
+def _possible_pairs(plan: Plan) -> Iterator[Pair]:
+    """Yield the pairs that this cluster and its clients allow, and that a history can show."""
+    if not minority(len(plan.nodes)):
+        return
+    usable = periods.usable_kinds(plan)
+    brief = periods.draw(plan, usable, random.Random(0), periods.Bounds(), modes.EXPIRIES)
+    # A second grant of a semaphore shows no expiry.
+    all_leases = (Leases.LAST, _leases(plan, brief)) if plan.subject.promises.permits == 1 else (Leases.LAST,)
+    unseen: set[str] = set() if fault_plan.has_leader(plan.base) else set(Follows)
+    if plan.quorum == "shrinks":  # the cluster recovers after each fault
+        unseen.add(Follows.INTERRUPTED)
+    for leases in all_leases:
+        for one in situations.possible(usable, leases, floods=floods.is_possible(plan.base)):
+            yield from situations.pairs(aspect for aspect in one.aspects(leases) if aspect not in unseen)

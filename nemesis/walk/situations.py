@@ -1,0 +1,111 @@
+"""The situations into which a walk puts a node that it takes away, and the order in which they are dealt.
+
+A bug of replication needs its situation: a longer log with an older term, say, or a leader that dies while it sends a
+snapshot. Random faults under steady load make a few of them again and again, and others never. There are too many to
+try them all in minutes, but most bugs depend on two of their *aspects*. So each pair of aspects is dealt early.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from enum import StrEnum
+from typing import NamedTuple
+
+from nemesis import kinds
+
+#: How the node leaves.
+LEAVES = kinds.PARTITION, kinds.PAUSE, kinds.KILL
+
+
+class InFlight(StrEnum):
+    """The writes that the node has been sent, and has not confirmed."""
+
+    NOTHING = "idle"
+    FEW = "busy"
+    #: Over a hundred.
+    MANY = "flooded"
+
+
+class Misses(StrEnum):
+    """The writes that the other nodes confirm meanwhile."""
+
+    #: Fewer than it has in flight, so that its log is the longer one.
+    LESS = "ahead"
+    FEW = "behind"
+    SNAPSHOT = "far-behind"
+
+
+class Leases(StrEnum):
+    """Whether leases end meanwhile. The workload decides that, for a whole walk."""
+
+    LAST = "leases-last"
+    END = "leases-end"
+
+
+class Follows(StrEnum):
+    """What follows the node's return."""
+
+    #: It leads, before a snapshot has replaced its state.
+    LEADS = "leads"
+    #: The leader leaves while it is catching up.
+    INTERRUPTED = "interrupted"
+
+
+#: Two aspects, in the order of `Situation.aspects`.
+Pair = tuple[str, str]
+
+
+class Situation(NamedTuple):
+    leaves: str
+    in_flight: InFlight
+    misses: Misses
+    follows: Follows
+
+    @property
+    def name(self) -> str:
+        return "+".join(self)
+
+    def aspects(self, leases: Leases) -> tuple[str, ...]:
+        return self.leaves, self.in_flight, self.misses, leases, self.follows
+
+    def is_possible(self, leases: Leases) -> bool:
+        if self.misses is not Misses.LESS:
+            return True
+        if leases is Leases.END:  # the end of each lease is a write too
+            return self.in_flight is InFlight.MANY
+        return self.in_flight is not InFlight.NOTHING
+
+
+_ALL = itertools.starmap(Situation, itertools.product(LEAVES, InFlight, Misses, Follows))
+BY_NAME = {one.name: one for one in _ALL if one.is_possible(Leases.LAST)}
+
+
+def pairs(aspects: Iterable[str]) -> Iterator[Pair]:
+    return itertools.combinations(aspects, 2)
+
+
+def possible(named: Collection[str], leases: Leases, *, floods: bool) -> list[Situation]:
+    """Return the situations that these kinds of fault allow. Only some clients can flood a node."""
+    allowed = (one for one in BY_NAME.values() if one.leaves in named and one.is_possible(leases))
+    return [one for one in allowed if floods or one.in_flight is not InFlight.MANY]
+
+
+def dealt(
+    deck: Sequence[Situation], leases: Leases, draws: random.Random, seen: Iterable[Pair] = ()
+) -> Iterator[Situation]:
+    """Yield situations without end, each with as many of the rarest pairs as possible. `seen` have occurred before."""
+    counts = Counter(set(seen))
+    cards = list(deck)
+    candidates = cards
+    while True:
+        draws.shuffle(candidates)
+        # One new pair outweighs the other nine.
+        card = max(candidates, key=lambda one: sum(0.1 ** counts[pair] for pair in pairs(one.aspects(leases))))
+        counts.update(pairs(card.aspects(leases)))
+        yield card
+        # A node leads two epochs after it left, and a snapshot in between would erase its damage.
+        spares = card.follows is Follows.LEADS
+        candidates = [one for one in cards if not (spares and one.misses is Misses.SNAPSHOT)]

@@ -1,0 +1,104 @@
+"""The situations that constructed histories show. Client i calls node n(i), and n1 leads at first."""
+
+import itertools
+
+import pytest
+
+from checker.history import History
+from checker.timeline import Timeline
+from fencepost.locktest.periods.absences import Absences
+from tests.checker import script
+from tests.fencepost.locktest.stories import nemesis
+
+_KEYS = itertools.count()
+
+
+def begins(kind, node="n1", shape="one"):
+    said = {"fault": f"{kind}-{node}", "targets": [node], "evidence": "seen", "detail": {"shape": shape}}
+    return "\n".join(nemesis(kind, action=action, **said) for action in ("inject", "injected"))
+
+
+def ends(kind, node="n1"):
+    return "\n".join(
+        nemesis(kind, action=action, fault=f"{kind}-{node}", targets=[node]) for action in ("heal", "healed")
+    )
+
+
+def writes(count, client=2):
+    return "\n".join(f"{client} acquire k{next(_KEYS)}\n{client} ok" for _ in range(count))
+
+
+def leads(node, term):
+    return nemesis("leader", node=node, term=term)
+
+
+def flood(**calls):
+    return nemesis("flood", node="n1", **calls)
+
+
+HANGS = "1 acquire x\n1 info"
+
+
+def aspects(*lines):
+    """Return those of the first absence."""
+    history = History.of(script.events("\n".join([leads("n1", 1), *lines])))
+    pairs = next(Absences(history, Timeline.of(history.events)).pairs(), ())
+    return {str(aspect) for pair in pairs for aspect in pair} - {"leases-last"}
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "expected"),
+    [
+        ([writes(3)], {"idle", "behind"}),
+        ([HANGS, writes(3)], {"busy", "behind"}),
+        (["1 acquire x\n1 fail held", writes(3)], {"idle", "behind"}),
+        ([writes(3), flood(in_flight=16)], {"busy", "ahead"}),
+        ([writes(3), flood(in_flight=120)], {"flooded", "ahead"}),
+        ([writes(60), flood(in_flight=120)], {"flooded", "behind"}),
+        ([writes(200)], {"idle", "far-behind"}),
+        ([writes(90), flood(granted=120)], {"idle", "far-behind"}),
+        (["2 acquire a\n2 ok\n3 acquire a\n3 ok"], {"idle", "behind", "leases-end"}),
+        (["2 acquire a\n2 ok\n2 release a\n3 acquire a\n3 ok\n2 ok"], {"idle", "behind"}),
+    ],
+)
+def test_an_absence_has_the_aspects_that_its_calls_show(meanwhile, expected):
+    assert aspects(begins("pause"), *meanwhile, ends("pause")) == {"pause", *expected}
+
+
+def test_an_earlier_unknown_call_is_not_in_flight():
+    assert "idle" in aspects(HANGS, begins("partition"), writes(1), ends("partition"))
+
+
+def test_a_dead_node_has_in_flight_only_what_it_got_before():
+    assert aspects(begins("kill"), HANGS, writes(3), ends("kill")) == {"kill", "idle", "behind"}
+    cut = begins("partition"), HANGS, begins("kill"), ends("partition")
+    assert aspects(*cut, writes(3), ends("kill")) == {"kill", "busy", "behind"}
+
+
+def test_neither_a_restart_nor_a_partial_cut_is_an_absence():
+    assert not aspects("2 acquire a", begins("kill"), "2 ok", ends("kill"), writes(3))
+    assert not aspects(begins("partition", shape="one-way"), writes(3), ends("partition"))
+
+
+AWAY = begins("pause"), leads("n2", 2), writes(3), ends("pause")
+
+
+def lost(node):
+    return begins("kill", node), writes(1, 4), ends("kill", node)
+
+
+@pytest.mark.parametrize(
+    ("afterwards", "expected"),
+    [
+        ([writes(3), leads("n1", 3)], {"leads"}),
+        ([writes(200), leads("n1", 3)], set()),
+        ([writes(1, 1), begins("kill"), writes(1), ends("kill"), leads("n1", 3)], set()),
+        (lost("n2"), {"interrupted"}),
+        ([*lost("n2"), leads("n1", 3)], {"interrupted", "leads"}),
+        (lost("n3"), set()),
+        ([writes(1, 1), *lost("n2")], set()),
+        (["@ 5", *lost("n2")], set()),
+    ],
+)
+def test_what_follows_a_return(afterwards, expected):
+    assert aspects(*AWAY, *afterwards) & {"leads", "interrupted"} == expected
