@@ -48,9 +48,7 @@ def request(
         _refuse_lock_test(path)
         raise UserError(f"{path}: found a directory without {recorded.name}; expected a history or a run directory")
     options = checker.Options(
-        clock_error=0.0 if clock_error is None else parse_share(clock_error),
-        tokens_span_keys=tokens_span_keys,
-        prefilter=True,  # the same results, and a valid history needs no networkx, which is slow to import
+        clock_error=0.0 if clock_error is None else parse_share(clock_error), tokens_span_keys=tokens_span_keys
     )
     found = Request(
         path,

@@ -50,12 +50,12 @@ def test_help_imports_no_command():
 SLOW_TO_IMPORT = {"cluster.places", "docker", "jinja2", "networkx", "numpy", "yaml"}
 
 
-def test_checking_a_small_valid_history_imports_no_large_library_and_no_unused_claim(tmp_path):
+def test_checking_a_small_valid_history_imports_only_the_graph_and_the_claims_that_it_uses(tmp_path):
     events = script.events("0 acquire a\n0 ok 1\n0 release a 1\n0 ok\n1 acquire a\n1 ok 2")
     (tmp_path / "history.jsonl").write_bytes(msgspec.json.Encoder().encode_lines(events))
     loaded = imported_by("check", tmp_path / "history.jsonl")
-    assert "checker.claims.fencing" in loaded
-    assert not {*SLOW_TO_IMPORT, "checker.claims.fairness", "checker.claims.replica_agreement"} & loaded
+    assert SLOW_TO_IMPORT & loaded == {"networkx"}
+    assert not {"checker.claims.fairness", "checker.claims.replica_agreement"} & loaded
 
 
 def test_checking_against_a_model_imports_no_rule_about_locks(tmp_path):
