@@ -2,7 +2,7 @@
 
 On a small machine CPU time limits the suite, and unlike wall time it hardly depends on what else runs. A test is
 charged for its fixtures and for all descendants of its process, running or reaped. Containers and orphaned processes
-are not descendants, so they are not counted.
+are not descendants, so they are not counted. The total is that of the whole run, with every worker's collection.
 """
 
 from __future__ import annotations
@@ -71,7 +71,10 @@ class Table:
             rows.write(f"{cpu_s:.2f}\t{sum(phase.duration for phase in phases):.2f}\t{outcome}\t{report.nodeid}\n")
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        terminalreporter.section(f"{self.by_file.total():.0f} CPU seconds; each test is in {self.file}")
+        total_s, tests_s = cpu_seconds(), self.by_file.total()
+        terminalreporter.section(f"{total_s:.0f} CPU seconds; each test is in {self.file}")
+        terminalreporter.line(f"{total_s - tests_s:6.1f} s  start-up, collection and reporting")
+        terminalreporter.line(f"{tests_s:6.1f} s  tests, of which:")
         for file, seconds in self.by_file.most_common(FILES_SHOWN):
             terminalreporter.line(f"{seconds:6.1f} s  {file}")
 
