@@ -28,6 +28,8 @@ from tests.slow_groups import selected_by
 PUSH_S = 12 * 3600
 #: For interrupted tests to remove their servers and containers.
 CLEANUP_S = 20
+#: For the processes that outlive the clean-up to end on SIGTERM.
+TERMINATE_S = 2
 
 
 def git(*words: str) -> str:
@@ -57,6 +59,10 @@ def interrupt(process: subprocess.Popen[bytes]) -> None:
     for one in descendants:
         with suppress(psutil.Error):
             one.terminate()
+    # A paused process does not act on SIGTERM, and would keep CI's output open.
+    for one in psutil.wait_procs(descendants, TERMINATE_S)[1]:
+        with suppress(psutil.Error):
+            one.kill()
     process.kill()
     process.wait()
 
@@ -79,7 +85,7 @@ def run_group(group: str, seconds: float | None) -> tuple[str, Counter[str]]:
 def run_groups(groups: Sequence[str], seconds: float | None) -> dict[str, tuple[str, Counter[str]]]:
     started, results = time.monotonic(), {}
     for group in groups:
-        left_s = None if seconds is None else seconds - CLEANUP_S - (time.monotonic() - started)
+        left_s = None if seconds is None else seconds - CLEANUP_S - TERMINATE_S - (time.monotonic() - started)
         results[group] = run_group(group, left_s) if left_s is None or left_s > 0 else ("left out", Counter())
     return results
 

@@ -68,3 +68,15 @@ def test_the_limit_ends_a_group_and_keeps_its_failures(outcome, state, tmp_path,
     monkeypatch.setattr(subprocess, "Popen", Started)
     assert run_group("watch", 0) == (state, {outcome: 1})
     assert not psutil.pid_exists(int(Path("pid").read_text()))
+
+
+def test_a_paused_process_does_not_outlive_its_group(monkeypatch):
+    monkeypatch.setattr(changed_groups, "CLEANUP_S", 0)
+    script = "setsid sleep 600 & echo $!; wait"
+    with subprocess.Popen(["sh", "-c", script], stdout=subprocess.PIPE, process_group=0) as group:
+        server = psutil.Process(int(group.stdout.readline()))
+        until(lambda: server.name() == "sleep", "the server has its own session")
+        server.suspend()
+        until(lambda: server.status() == psutil.STATUS_STOPPED, "the server is paused")
+        changed_groups.interrupt(group)
+        assert group.stdout.read() == b""  # returns once no process holds the output open
