@@ -51,12 +51,17 @@ def attempt(case, text, path, promises=None, **outcome):
                 wire.add("reply", route, "OK", wire.add("request", route, label).index)
     wire.close()
     history = History.of(events)
-    results = checker.check(
-        history, [one for one in CLAIMS if one in case.scenario.checks], Options(promises=promises or Promises())
-    )
+    promises = promises or Promises()
+    results = checker.check(history, [one for one in CLAIMS if one in case.scenario.checks], Options(promises=promises))
     results = checker.Results(results.claims, results.operations, {"faults": len(case.scenario.nemesis)}, 0)
     case = replace(case, requires=())  # the history is not that of the case's steps
-    return Attempt(case, Outcome(case.scenario, folder, results, **outcome), history, 0)
+    return recording(promises, Attempt(case, Outcome(case.scenario, folder, results, **outcome), history, 0))
+
+
+def recording(promises, run):
+    """Return the run as if it had recorded these promises. Without a record, they are parsed from its scenario."""
+    vars(run)["promises"] = promises
+    return run
 
 
 class Executor:

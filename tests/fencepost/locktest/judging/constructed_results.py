@@ -32,7 +32,7 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
-from tests.fencepost.locktest.scripted_lock import schedule
+from tests.fencepost.locktest.scripted_lock import recording, schedule
 from tests.fencepost.locktest.stories import (
     ADAPTER,
     CLUSTER,
@@ -73,7 +73,8 @@ class Executor:
         history = History.of(events)
         results = judging.judge(history, judging.rules_of(case.scenario, False, self.promises))
         case = replace(case, requires=(requirements.all_faults_took_effect, lambda _: story.unmet))
-        return Attempt(case, Outcome(case.scenario, folder, results, story.failure), history, 0)
+        outcome = Outcome(case.scenario, folder, results, story.failure)
+        return recording(self.promises, Attempt(case, outcome, history, 0))
 
 
 def adapter(place, promises):
