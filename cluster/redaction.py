@@ -82,13 +82,14 @@ def register(secret: str, *, suspected: bool = False) -> None:
 
 def register_environment() -> None:
     """Register the secrets in this process's environment, which clients and local servers inherit."""
-    for secret in _secrets_in(tuple(os.environ.items())):
-        register(secret)
+    for name, value in tuple(os.environ.items()):
+        for secret in _secrets_in(name, value):
+            register(secret)
 
 
-@functools.lru_cache(maxsize=1)
-def _secrets_in(variables: tuple[tuple[str, str], ...]) -> tuple[str, ...]:
-    return tuple(secret_forms.in_environment(dict(variables)))
+@functools.lru_cache(maxsize=1024)
+def _secrets_in(name: str, value: str) -> tuple[str, ...]:
+    return tuple(secret_forms.in_environment({name: value}))
 
 
 def redact(text: str, *, in_names: bool = False) -> str:

@@ -70,9 +70,11 @@ def _import_own(module_name: str) -> ModuleType:
     """Import a user's module. It and its helpers win over installed packages, which stay usable for Fencepost."""
     if loaded := sys.modules.get(_ALIAS + module_name):
         return loaded
-    top = module_name.partition(".")[0]
-    spec = PathFinder.find_spec(top, [entry for entry in sys.path if Path(entry) in _added])
-    if spec is None or spec.origin is None or home(module_name) in _added:
+    if home(module_name) in _added:
+        return importlib.import_module(module_name)
+    top, added = module_name.partition(".")[0], set(map(str, _added))
+    spec = PathFinder.find_spec(top, [entry for entry in sys.path if entry in added])
+    if spec is None or spec.origin is None:
         return importlib.import_module(module_name)
     file = Path(spec.origin)
     if spec.submodule_search_locations is not None:  # a package imports itself by name, so it cannot have an alias

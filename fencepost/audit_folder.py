@@ -11,11 +11,13 @@ PAGE, STATEMENT, SUMS, RUNS = "audit.html", "statement.json", "SHA256SUMS", "run
 
 def containing(path: Path) -> Path | None:
     """Return the audit that `path` is, or is part of; None if there is none. The path need not exist."""
-    real = Path(os.path.realpath(path))
-    for folder in (real, *real.parents):
-        if all(os.path.isfile(folder / name) for name in (STATEMENT, SUMS, PAGE)):
-            return folder
-    return None
+    # Every stored file is checked here, and `pathlib` would take longer than writing it.
+    folder = os.path.realpath(path)
+    while not all(os.path.isfile(f"{folder}/{name}") for name in (STATEMENT, SUMS, PAGE)):
+        if (parent := os.path.dirname(folder)) == folder:
+            return None
+        folder = parent
+    return Path(folder)
 
 
 def expect_outside(path: Path) -> None:

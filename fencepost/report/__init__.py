@@ -7,6 +7,7 @@ interpreted: Jinja escapes it, and the JSON escapes every `<`, `>` and `&` so th
 
 from __future__ import annotations
 
+import functools
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
@@ -73,7 +74,9 @@ class _Bug(NamedTuple):
     picture: picture_svg.Drawn | None
 
 
+@functools.cache
 def templates() -> jinja2.Environment:
+    """Return the environment of all pages, which keeps the templates that it has loaded."""
     environment = jinja2.Environment(
         loader=jinja2.PackageLoader("fencepost", "templates"),
         bytecode_cache=TemplateCache(),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -36,6 +37,9 @@ EXPIRY_SLACK_S = 2.0
 PAST_LEASE_S = 1.0
 #: How long a client whose connection has broken may take to get an answer again.
 RECONNECT_S = 3.0
+
+#: Returns a `Step`. Most steps recur in many cases, and looking one up is much faster than making it.
+shared_step: Callable[..., Step] = functools.lru_cache(maxsize=8192, typed=True)(Step)
 
 
 class Suspect(NamedTuple):
@@ -333,7 +337,7 @@ class Script:
 
     def _call(self, id: str, client: int, do: str, key: str, **fields: Any) -> None:
         """Add a step without making it twice, as `add` would. A test has thousands."""
-        self.steps.append(Step(to_ns(self.delay_s), client, do, key, id=id, after=self.last, **fields))
+        self.steps.append(shared_step(to_ns(self.delay_s), client, do, key, id=id, after=self.last, **fields))
         self.last = (id,)
         self.delay_s = 0
 

@@ -29,7 +29,7 @@ from checker.claims import progress
 from cluster import systems
 from cluster.systems.base import client_nodes
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.case_scenario import to_ns
+from fencepost.locktest.cases.case_scenario import shared_step, to_ns
 from fencepost.locktest.cases.requirements import Requirement
 from fencepost.locktest.clusters.faults import CLIENTS_SPLIT, Aim, ClusterFault, isolation
 from fencepost.locktest.clusters.pace import Timing
@@ -498,7 +498,7 @@ class Key:
         self._last = id = self.id(name)
         fields |= {"thread": lane.thread or None, "instance": lane.thread * (do == "acquire")}
         fields |= {"after": tuple(after), "retry_ns": to_ns(retry_s)}
-        self.round.script.steps.append(Step(to_ns(at_s), lane.client, do, self.name, id=id, **fields))
+        self.round.script.steps.append(shared_step(to_ns(at_s), lane.client, do, self.name, id=id, **fields))
         return id
 
     @property
