@@ -462,7 +462,7 @@ def _expectation(scenario: Scenario) -> Iterator[RuleViolation]:
                 yield RuleViolation(field, f"{claim}, {never}", f"some of {', '.join(possible)}")
             elif claim not in (*scenario.checks, asserted.CLAIM, log_messages.CLAIM):
                 checked = [one for one in scenario.checks if one in possible]
-                remedy = "one of the scenario's checks: " + (
+                remedy = "a check that the scenario has: " + (
                     f"one of {', '.join(checked)}" if checked else "add it to checks"
                 )
                 yield RuleViolation(field, claim, remedy, ("checks",))

@@ -15,4 +15,4 @@ expect: {invalid: [linearizable]}
 #! 7: nemesis[1].target: found 'leder'; expected one of one, minority, majority, all, leader, follower (did you mean leader?), or a list of nodes
 #! 8: nemesis[2].every: found every 1s for 90s; expected a period that is longer than the fault lasts
 #! 8: nemesis[2].every: found from 1s to 91s; expected a fault that ends within the time limit, 60s
-#! 10: expect.invalid[0]: found linearizable; expected a claim that is checked: one of fencing
+#! 10: expect.invalid[0]: found linearizable; expected a check that the scenario has: one of fencing
