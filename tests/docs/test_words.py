@@ -31,6 +31,7 @@ RETIRED = {
     r"tied to": "used",
     r"planted bugs?": "deliberate bug",
     r"drafts?": "story",
+    r"recovery bound": "the time allowed for recovery",
 }
 #: These describe the code, other projects' bugs or earlier releases, and the glossary translates released names.
 EXEMPT = {"findings.md", "figures.md", "upgrading.md", "glossary.md"}
