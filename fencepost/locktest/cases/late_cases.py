@@ -6,7 +6,8 @@ moments, from just before the lease's end until after the latest expiry that the
 
 After the late call, two other clients hold that lock in turns, until a timer set by that call would have run out too.
 Each turn ends with the other client trying to acquire the lock. A lock that renews itself is late because its holder is
-paused, and its renewal is the one that it sends when it resumes.
+paused, and its renewal is the one that it sends when it resumes. So is a session, whose timeout counts as its lease.
+On a semaphore, further clients take the other permits in each turn.
 """
 
 from __future__ import annotations
@@ -44,6 +45,8 @@ CALLS = {
 BEFORE_S, AFTER_S = 0.3, 0.1
 #: The later moments are this far apart, unless that takes more than GAPS_MAX. A paused holder needs a process each.
 GAP_S, GAPS_MAX, PAUSED_GAPS_MAX = 0.5, 10, 3
+#: Each permit adds two calls to each turn on each lock. With more, the clients would fall behind the timetable.
+PERMITS_MAX = 5
 #: The share of its lease for which a client holds the lock before it is challenged.
 TURN = 0.6
 #: The number in the name of the first lock. The warm-up and the common ending have those below it.
@@ -52,19 +55,26 @@ FIRST_KEY = 3
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
     promises = subject.promises
-    # A rival that can only block would hold up the other locks, and a semaphore needs clients for each lock's permits.
-    if subject.blocks or subject.adapter.form == "election" or promises.permits > 1:
+    # A rival that can only block or campaign would hold up the other locks.
+    if subject.blocks or subject.adapter.form == "election" or promises.permits > PERMITS_MAX:
         return
-    if promises.lease == "renewed":
+    # A session without a timeout may last as long as its connection, which no pause ends.
+    if promises.lease == "renewed" or (promises.lease == "session" and promises.session_timeout_s):
         yield from (_case(subject, call) for call in ("release", "renew", "reacquire"))
     elif promises.lease == "ends":
         needs = {"renew": "renew", "check": "held"}
         yield from (_case(subject, call) for call in CALLS if subject.can(needs.get(call, "acquire")))
 
 
+def _term_s(subject: LockUnderTest) -> float:
+    """Return the seconds for which a grant outlasts its holder's last sign of life, at least."""
+    timeout_s = subject.promises.session_timeout_s
+    return timeout_s if timeout_s and subject.promises.lease == "session" else subject.lease_s
+
+
 def moments_s(subject: LockUnderTest) -> list[float]:
     """Return the seconds after a grant at which its holder makes a late call. Each seed shifts the inner ones."""
-    lease_s = subject.lease_s
+    lease_s = _term_s(subject)
     first_s = lease_s + AFTER_S
     last_s = subject.expiry_s(lease_s) + EXPIRY_SLACK_S
     gaps = min(math.ceil((last_s - first_s) / GAP_S), PAUSED_GAPS_MAX if subject.kept_alive else GAPS_MAX)
@@ -88,15 +98,14 @@ def _case(subject: LockUnderTest, call: str) -> Case:
         for lock in locks:
             lock.grant()
     # A client takes its steps in the order of the list, so they have to be added in the order of their times.
-    turns = math.ceil((script.expiry_s + AFTER_S) / (TURN * script.lease_s))
-    timetable = [
-        (lock.moment_s + turn * TURN * script.lease_s, turn, lock) for lock in locks for turn in range(turns + 1)
-    ]
+    turn_s = TURN * _term_s(subject)
+    turns = math.ceil((script.expiry_s + AFTER_S) / turn_s)
+    timetable = [(lock.moment_s + turn * turn_s, turn, lock) for lock in locks for turn in range(turns + 1)]
     for _, turn, lock in sorted(timetable, key=lambda entry: entry[:2]):
         if turn == 0:
             lock.call_late(call)
         else:
-            lock.challenge(turn)
+            lock.challenge(turn, turn_s)
         if turn < turns:
             lock.begin_turn(turn)
     script.last = tuple(signal for lock in locks for signal in lock.last)
@@ -166,13 +175,16 @@ class _LateLock:
         script = self._script
         self._grants.append(grant := f"{self._key}-turn-{turn}")
         script.acquire(grant, _client_of(turn), key=self._key)
+        for client in range(WITNESS + 1, script.spare):
+            self._grants.append(permit := f"{grant}-permit-{client - WITNESS}")
+            script.acquire(permit, client, key=self._key)
         self.last = script.last
 
-    def challenge(self, turn: int) -> None:
+    def challenge(self, turn: int, turn_s: float) -> None:
         """Add the steps that end the turn before `turn`."""
         script = self._script
         script.last = self.last
-        script.sleep(TURN * script.lease_s)
+        script.sleep(turn_s)
         script.probe(probe := f"{self._key}-challenge-{turn}", _client_of(turn), key=self._key)
         self.challenges[probe] = self._grants
         for grant in self._grants:
