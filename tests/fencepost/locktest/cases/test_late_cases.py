@@ -62,6 +62,27 @@ def test_all_locks_share_one_wait_and_each_is_watched_for_an_expiry_after_its_ca
         assert max(times_s.values()) < 75
 
 
+def test_a_session_is_late_around_its_own_timeout_and_only_if_it_has_one(scenario_of):
+    subject = subject_of(scenario_of(lease="session", session_timeout_s=10))
+    pauses_s = sorted(fault.for_ns / 1e9 for fault in next(late_cases.cases(subject)).scenario.nemesis)
+    assert 9 < pauses_s[0] < 10 < pauses_s[1] < 11 < pauses_s[-1]
+    assert not list(late_cases.cases(subject_of(scenario_of(lease="session"))))
+
+
+def test_a_semaphore_is_full_at_each_challenge(scenario_of):
+    for case in late_cases.cases(subject_of(scenario_of(permits=3))):
+        held, challenges = {}, 0
+        for step in case.scenario.workload.steps:
+            if step.do == "release":
+                held.pop(step.grant, None)
+            elif step.do == "acquire" and "-turn-" in step.id:
+                held[step.grant] = step.key, step.client
+            elif step.do == "acquire" and "-challenge-" in step.id:
+                challenges += 1
+                assert len({client for key, client in held.values() if key == step.key} - {step.client}) == 3
+        assert challenges
+
+
 def test_every_command_defaults_to_the_shortest_lease(scenario_of, tmp_path):
     scenario = scenario_of(min_lease_s=10)
     subject = subject_of(scenario)

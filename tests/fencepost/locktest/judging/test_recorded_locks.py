@@ -21,6 +21,8 @@ BUGS = {
     "open-on-500": {EXCLUSION},
     "k8s-patch": {EXCLUSION},
     "slots": {"permits"},
+    "FreesNextPermit": {"permits"},
+    "FreesNextSession": {EXCLUSION},
     "semaphore-stale": {"permits"},
     "pals-pool": {"errors"},
     "aiozk": {"timely"},
@@ -49,6 +51,8 @@ CORRECT = {
     "Lease": "-KEY",
     "Atomic": "er-lease",
     "lock-delay": "at-expiry",
+    "permit-delay": "at-expiry",
+    "session-delay": "at-expiry.release",  # a paused holder that keeps its grant rightly overlaps the next
     "round2-lock02": "reacquires",
     "round2-lock13-subsecond": "subsecond-lease",
 }

@@ -1,9 +1,10 @@
-"""Redis locks that end in two stages, and a correct one.
+"""Redis locks that end in two stages, and correct ones.
 
 When a lease ends, a lock delay begins. No other client gets the lock until that is over, but its holder may still
 release or renew it. The delay's timer cannot be stopped, so it has to check what it frees.
 """
 
+import threading
 import time
 import uuid
 
@@ -92,3 +93,42 @@ class ComparesClients(Correct):
     """Mistake: the timer frees a later grant of the same client."""
 
     frees = "timer.ends == lock.ends or (timer.client == lock.client and timer.grant ~= lock.grant)"
+
+
+class Semaphore(Correct):
+    """Each permit is such a lock."""
+
+    promises = {"expiry_factor": 1.5, "permits": 2}
+
+    def acquire(self, key, lease_s, wait_s):
+        end = time.monotonic() + wait_s
+        while True:
+            for permit in range(2):
+                if lock := super().acquire(f"{key}/{permit}", lease_s, 0):
+                    return lock
+            if time.monotonic() >= end:
+                return None
+            time.sleep(0.05)
+
+
+class FreesNextPermit(Semaphore):
+    frees = FreesNextHolder.frees
+
+
+class Session(Correct):
+    """Heartbeats keep each grant alive, whatever lease was asked for."""
+
+    promises = {"lease": "session", "session_timeout_s": 4, "expiry_factor": 1.4}
+
+    def acquire(self, key, lease_s, wait_s):
+        if lock := super().acquire(key, 4, wait_s):
+            threading.Thread(target=self.beat, args=[lock], daemon=True).start()
+        return lock
+
+    def beat(self, lock):
+        while self.call("renew", *lock):
+            time.sleep(0.5)
+
+
+class FreesNextSession(Session):
+    frees = FreesNextHolder.frees
