@@ -147,7 +147,9 @@ def build(
         return stagger(own.split("pace"), spec.rate / spec.clients, paced)
 
     if spec.steps is not None:
-        main = scripted(script_thread_mapping.assign(spec, has_objects=has_objects), notify, observer)
+        steps = script_thread_mapping.assign(spec, has_objects=has_objects)
+        # Only the calls of a library cost enough to be spaced out.
+        main = scripted(steps, notify, observer, lease_ms=spec.lease_ms if has_objects else 0)
     elif kind.hedges and spec.clients > 1:
         main = groups([_pair(threads[first : first + 2], one, root) for first in range(0, spec.clients, 2)])
     else:

@@ -29,6 +29,8 @@ MOMENT = "moment"
 #: The event that passes a fault's signal to the script; see `nemesis.step_signals`.
 SIGNAL = "signal"
 RETRY_INTERVAL_NS = 300_000_000
+#: A step that repeats an answered call `until` a signal does so this often in a lease, but at least once a second.
+POLLS_PER_LEASE, POLL_NS_MAX = 10, 1_000_000_000
 #: `until` never skips a release, which would leave its lock held. It cuts the remaining retries to this time.
 LAST_RETRIES_NS = 2_000_000_000
 
@@ -46,9 +48,13 @@ class StepObserver(Protocol):
         """Take the end of a step, before its signal is given."""
 
 
-def scripted(steps: Sequence[Step], notify: Notify | None = None, observer: StepObserver | None = None) -> Generator:
-    """Return a generator that runs the steps. Client i is thread i."""
-    return _Script(tuple(steps), tuple(steps), notify, observer)
+def scripted(
+    steps: Sequence[Step], notify: Notify | None = None, observer: StepObserver | None = None, *, lease_ms: int = 0
+) -> Generator:
+    """Return a generator that runs the steps. Client i is thread i. If all leases are long, they poll less often."""
+    lease_ms = min([lease_ms, *(dict(step.value).get("lease_ms") or lease_ms for step in steps)])
+    poll_ns = max(RETRY_INTERVAL_NS, min(lease_ms * 10**6 // POLLS_PER_LEASE, POLL_NS_MAX))
+    return _Script(tuple(steps), tuple(steps), notify, observer, poll_ns)
 
 
 class _Script(msgspec.Struct, frozen=True):
@@ -63,6 +69,7 @@ class _Script(msgspec.Struct, frozen=True):
     left: tuple[Step, ...]
     notify: Notify | None = None
     observer: StepObserver | None = None
+    poll_ns: int = RETRY_INTERVAL_NS
     #: When each signal was given.
     signals: Mapping[str, int] = {}
     running: Mapping[int, Step] = {}
@@ -121,7 +128,7 @@ class _Script(msgspec.Struct, frozen=True):
             return self._signal(step.id and f"{step.id}.started", ctx.time)
         if step.do == "release" and self._is_over(step):
             step = replace_fields(step, until=(), retry_ns=min(step.retry_ns, ctx.time - step.at_ns + LAST_RETRIES_NS))
-        if (attempt := _next_attempt(step, event, ctx.time)) is not None:
+        if (attempt := _next_attempt(step, event, ctx.time, self.poll_ns)) is not None:
             return replace(self, running=running, left=(attempt, *self.left))
         if step.turns and (rest := _rest_of_turns(step, event, ctx.time)):
             return replace(self, running=running, left=(*rest, *self.left))
@@ -170,9 +177,10 @@ class _Script(msgspec.Struct, frozen=True):
         return value or None
 
 
-def _next_attempt(step: Step, outcome: Event, now: int) -> Step | None:
+def _next_attempt(step: Step, outcome: Event, now: int, poll_ns: int) -> Step | None:
     """Return the step's retry, if it needs one and has time left. `step.at_ns` is when the last attempt started."""
-    start_ns = now + RETRY_INTERVAL_NS
+    polls = step.until and (outcome.type == "ok" or outcome.error == "held")
+    start_ns = now + (poll_ns if polls else RETRY_INTERVAL_NS)
     left_ns = step.at_ns + step.retry_ns - start_ns
     if left_ns < 0 or not _repeats(step, outcome):
         return None

@@ -319,7 +319,9 @@ class LibraryClients:
             )
             variables[line_trace.NODES_VARIABLE] = json.dumps({f"{at.host}:{at.port}": node for node, at in addresses})
         if launcher is not None and launcher.covers:
-            variables[request_sites.VARIABLE] = record + request_sites.SUFFIX
+            # A site is of use only beside its recorded request. An empty value replaces that of a fork server.
+            is_recorded = bool(self.proxies or self._file_recorders)
+            variables[request_sites.VARIABLE] = record + request_sites.SUFFIX if is_recorded else ""
             variables[line_coverage.VARIABLE] = record + line_coverage.SUFFIX
             variables[line_coverage.IMPORTS_VARIABLE] = "1" * launcher.covers_imports
             launcher.covers_imports = False

@@ -14,6 +14,7 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.libraries import client_network
 from cluster.places.base import (
+    Capability,
     CutsClients,
     Directory,
     Equippable,
@@ -178,9 +179,17 @@ class Service:
         if self._scenario.system == "files" and self.clients.processes is not None:
             recorders = self.wiretap.file_recorders(self._scenario)
             self.clients.processes.use_files(recorders, host_names=self._scenario.workload.host_names)
-        # Clients on their own hosts would bypass the proxies, which are on this host.
-        await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None, directory)
+        await self.clients.start(self._hosts(), directory)
         await self._await_grants()
+
+    def _hosts(self) -> Place | None:
+        """Return the place that is to give the clients their own hosts; None if they stay on this one."""
+        if self.doors is not None or self.wiretap.proxies:  # they would bypass these proxies
+            return None
+        scenario = self._scenario
+        # Beside containers a host is a proxy for every connection, which another run on these nodes may have needed.
+        is_guest = not self.owns_nodes and scenario.deployment is not None and scenario.workload.steps is not None
+        return None if is_guest and Capability.HOST_CLIENTS not in fault_plan.needs(scenario) else self.place
 
     async def _await_grants(self) -> None:
         if (processes := self.clients.processes) is None or not self.first_grant_budget_s:

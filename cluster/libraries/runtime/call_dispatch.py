@@ -13,6 +13,7 @@ import traceback
 from types import SimpleNamespace
 from typing import Any, Callable, Dict
 
+from . import tracebacks
 from .adapter_forms import (
     AcquireReleaseForm,
     Grant,
@@ -98,7 +99,7 @@ class Client:
             if call.get("cancelled") and isinstance(error, asyncio.CancelledError):
                 return {"unknown": "gave up" if call["call"].startswith("acquire") else "cancelled"}
             # In one write, because each wakes the harness.
-            print(traceback.format_exc(), end="", file=sys.stderr)
+            print(tracebacks.formatted(error), end="", file=sys.stderr)
             certain = self._instances[0].exceptions("certain") if self._instances else ()
             expected = self._instances[0].exceptions("expected") if self._instances else ()
             # An adapter that is older than this attribute may use its name for something else.
