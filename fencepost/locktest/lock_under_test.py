@@ -17,6 +17,8 @@ from fencepost.scenario.lock_test import LEASE_MS, LockTestSpec, default_lease_m
 SESSION_S = 10.0
 #: Each permit of a semaphore takes one client process in every case.
 PERMITS_MAX = 16
+#: With an expiry of this many seconds, cases spend most of their time waiting for it, and need little CPU.
+SLOW_EXPIRY_S = 15
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +70,10 @@ class LockUnderTest:
     def kept_alive(self) -> bool:
         """Whether a grant lasts only as long as background renewals or a session keep it alive."""
         return self.promises.lease in ("renewed", "session")
+
+    @property
+    def expires_slowly(self) -> bool:
+        return self.expiry_s(self.lease_s) >= SLOW_EXPIRY_S
 
     def expiry_s(self, lease_s: float) -> float:
         """Return the seconds that an abandoned grant may take to expire; 0 if grants never expire."""

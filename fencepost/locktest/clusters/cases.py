@@ -18,6 +18,7 @@ from cluster.container_spec import Role
 from cluster.places.base import Capability
 from cluster.places.networks import privileges
 from cluster.systems.base import client_nodes
+from cluster.systems.server import reports_leader
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.cases.requirements import Evidence, Requirement
@@ -172,7 +173,9 @@ class Plan:
     @property
     def quorum(self) -> Quorum | None:
         """The service's kind of quorum; None if it has yet to be measured. No shipped server's quorum shrinks."""
-        unknown = self.by_majority and self.base.is_deployed
+        # Any cluster may speak a database's protocol, but a server that reports its leader is the shipped one.
+        is_known = systems.is_shipped(self.base.system) and reports_leader(systems.create(self.base.system))
+        unknown = self.by_majority and self.base.is_deployed and not is_known
         return self.subject.promises.quorum or self.base.quorum or (None if unknown else "fixed")
 
     @property

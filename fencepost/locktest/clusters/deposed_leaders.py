@@ -13,7 +13,7 @@ from dataclasses import replace
 from checker.operations import OPEN, is_answered
 from cluster import systems
 from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement, granted
-from fencepost.locktest.clusters.faults import ISOLATE, ClusterFault
+from fencepost.locktest.clusters.faults import ISOLATE, ClusterFault, isolation
 from fencepost.locktest.clusters.quiet_rounds import QuietRound
 from fencepost.locktest.clusters.rounds import SNAPSHOT_S, SNAPSHOT_TURNS, Key, Lane
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -112,6 +112,8 @@ BY_ELECTION = replace(
     DEPOSED,
     name="deposed-election",
     title="{} is isolated with unreplicated writes, and returns as the others lose their leader",
+    # Not prompt: the race that it is known to find was seen with links that return one by one.
+    specs=lambda aim: [isolation(aim, [aim.node])],
     round=ElectionRound,
 )
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.server_cases import CLOCK_JUMP, FAILOVER, RESTART
-from nemesis.kinds import CLOCK, DELAY, KILL, PARTITION, PAUSE
+from nemesis.kinds import CLOCK, DELAY, KILL, PARTITION, PAUSE, PROMPT, RESUME
 from nemesis.partition_shapes import majority
 from nemesis.spec import FaultSpec
 
@@ -141,6 +141,11 @@ class ClusterFault:
     #: The class of its rounds, if it needs steps or evidence of its own. See `rounds.kind_of`.
     round: type | None = None
 
+    def elections(self, leader_odds: float) -> float:
+        """Return about how many elections a case causes, if its target leads with this probability."""
+        swaps_majority = self.target_answers or self.outage is not None
+        return self.deposes * leader_odds + swaps_majority + (self.untargeted and self.restarts)
+
 
 def _cut(links: Iterable[tuple[str, str]]) -> list[FaultSpec]:
     cuts = tuple(sorted(set(links)))
@@ -155,6 +160,14 @@ def _links(aim: Aim, group: Sequence[str]) -> list[tuple[str, str]]:
 def isolation(aim: Aim, group: Sequence[str]) -> FaultSpec:
     """Return the partition between a group of nodes or services and the other nodes."""
     return _cut(_links(aim, group))[0]
+
+
+def prompt(spec: FaultSpec) -> FaultSpec:
+    """Return a partition whose connections resume as soon as it is healed, instead of after TCP's backoff.
+
+    Some bugs need links that return one by one. So one-way, long and lagging cuts are left to the backoff.
+    """
+    return replace(spec, options=((RESUME, PROMPT),))
 
 
 def _split(aim: Aim) -> list[FaultSpec]:
@@ -191,7 +204,12 @@ RESTART_MAJORITY = replace(
     for_s=2,
 )
 ISOLATE = ClusterFault(
-    "isolate", ISOLATED, "{} is isolated", lambda aim: _cut(_links(aim, [aim.node])), deposes=True, fails_over=True
+    "isolate",
+    ISOLATED,
+    "{} is isolated",
+    lambda aim: [prompt(isolation(aim, [aim.node]))],
+    deposes=True,
+    fails_over=True,
 )
 MUTE = replace(
     ISOLATE,
@@ -207,12 +225,18 @@ DEAF = replace(
     specs=lambda aim: _cut((other, aim.node) for other in aim.others),
 )
 SPLIT = ClusterFault(
-    "split", CLIENTS_SPLIT, "{} is cut off together with its clients", _split, deposes=True, fails_over=True
+    "split",
+    CLIENTS_SPLIT,
+    "{} is cut off together with its clients",
+    lambda aim: [*map(prompt, _split(aim))],
+    deposes=True,
+    fails_over=True,
 )
 LONG_SPLIT = replace(
     SPLIT,
     name="long-split",
     title=f"a node and its clients are cut off for {LONG_S} s",
+    specs=_split,
     min_s=LONG_S,
     untargeted=True,
 )

@@ -50,6 +50,9 @@ class Pool:
         self.booting = 0
         #: How long the first cluster took to start. Later ones compete for the CPU.
         self.boot_s = 0.0
+        #: Whether a new cluster may start while the one that it replaces is being removed.
+        self.overlaps = False
+        self._removals: list[asyncio.Task[object]] = []
 
     def __len__(self) -> int:
         return len(self._stacks)
@@ -89,7 +92,9 @@ class Pool:
             await self.discard(cluster)
 
     async def _new(self, base: Scenario, folder: RunFolder) -> Cluster:
-        if self.idle:  # it has the memory, and perhaps the addresses, that the new one needs
+        if self.idle and self.overlaps:
+            self._removals.append(asyncio.create_task(self._stacks.pop(self.idle.pop(0)).aclose()))
+        elif self.idle:  # it has the memory, and perhaps the addresses, that the new one needs
             await self.discard(self.idle.pop(0))
         stack = contextlib.AsyncExitStack()
         self._stacks[cluster := Cluster(await stack.enter_async_context(worker.started(base, folder.log)))] = stack
@@ -104,4 +109,4 @@ class Pool:
         await self.discard(*surplus)
 
     async def close(self) -> None:
-        await self.discard(*self._stacks)
+        await asyncio.gather(self.discard(*self._stacks), *self._removals)

@@ -31,7 +31,7 @@ from cluster.systems.base import client_nodes
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.case_scenario import shared_step, to_ns
 from fencepost.locktest.cases.requirements import Requirement
-from fencepost.locktest.clusters.faults import CLIENTS_SPLIT, Aim, ClusterFault, isolation
+from fencepost.locktest.clusters.faults import CLIENTS_SPLIT, Aim, ClusterFault, isolation, prompt
 from fencepost.locktest.clusters.pace import Timing
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.scenario import Scenario, fault_plan
@@ -389,7 +389,7 @@ class Round:
         return self.lane(self.script.seats.index(node) - self.seat)
 
     def _cut(self, name: str, nodes: Sequence[str], after: tuple[str, ...], until: str) -> str:
-        return self._add(name, isolation(self.aim, nodes), after, until=until)
+        return self._add(name, prompt(isolation(self.aim, nodes)), after, until=until)
 
     def _add(self, name: str, spec: FaultSpec, after: tuple[str, ...], at_s: float = 0, until: str = "") -> str:
         """Add a fault, and return its id. Without `until`, it is as short as a fault can be."""

@@ -5,6 +5,7 @@
   node that it has gone longest without losing. The result names the faults that seem to have missed the leader.
 - On a user's own service, the `REQUIRED` faults come first. No other fault takes a leader away while the first failover
   is being measured, since its leases would be a guess.
+- If the time limit leaves cases out, those of equal value go in the order of their elections per second.
 - If a further cluster does not start, the test goes on with fewer.
 - Before the first case that swaps one majority for another, `quorum_probe` measures whether the service can serve then.
 """
@@ -62,6 +63,8 @@ class _Cost(NamedTuple):
     """What speaks against starting a job now, the weightiest first."""
 
     unsized: bool
+    #: The seconds for each election that it causes, with any start; 0 if it is required, or all cases have time.
+    election_s: float
     boots: bool
     other_clock: bool
     #: A new cluster should have faulty disks once the failover has been measured, and not before.
@@ -150,7 +153,6 @@ class ClusterPlan:
         fault = planned.fault
         pace = self._pace
         roles = self._plan.roles
-        odds = 1 if planned.target in (None, *roles[:1]) else 0 if roles else 1 / 2
         required = self._is_required(planned)
         value = Value.REQUIRED if required else Value.USUAL
         outdated = False
@@ -162,7 +164,7 @@ class ClusterPlan:
         value = Value.URGENT if measures and outdated else value
         # The cuts before single disk calls are variations of the fault that recorded those.
         kind = fault.name.partition(".")[0] if fault.outage else fault.name
-        seconds = pace.expected_s(fault, odds)
+        seconds = pace.expected_s(fault, self._leader_odds(planned))
         recency = self._plan.subject.spec.recency(planned.name)
         return Job(
             planned.name,
@@ -171,10 +173,15 @@ class ClusterPlan:
             seconds,
             value,
             on_cluster=True,
+            has_cluster=self.pool.find(fault) is not None,
             outdated=outdated,
             required=required,
             recency=recency,
         )
+
+    def _leader_odds(self, planned: Planned) -> float:
+        roles = self._plan.roles
+        return 1 if planned.target in (None, *roles[:1]) else 0 if roles else 1 / 2
 
     def _is_outdated(self, planned: Planned) -> bool:
         """Return whether the latest run of a case was too short for the failovers that have been measured since."""
@@ -207,7 +214,9 @@ class ClusterPlan:
         waiting = [job for job in waiting if self._can_start(job)]
         if not waiting or running >= self.limits[beside_server]:
             return None
-        job = min((one for one in waiting if one.precedence == waiting[0].precedence), key=self._cost)
+        hurried = sum(one.seconds for one in waiting) > self._state.agenda.spare_s * (running + 1)
+        best = (one for one in waiting if one.precedence == waiting[0].precedence)
+        job = min(best, key=lambda one: self._cost(one, hurried=hurried))
         cluster = None if job.confirms else pool.find(self._cases[job.name][0].fault)
         if cluster is not None:
             job = self._with_likeliest_leader(job, waiting, cluster)
@@ -234,17 +243,24 @@ class ClusterPlan:
         """Whether a case has shown how the service takes the loss of a node."""
         return any(failover for *_, failover in self._latest.values())
 
-    def _cost(self, job: Job) -> _Cost:
-        fault = self._cases[job.name][0].fault
+    def _cost(self, job: Job, *, hurried: bool) -> _Cost:
+        planned = self._cases[job.name][0]
+        fault = planned.fault
+        elections = fault.elections(self._leader_odds(planned))
+        cluster = self.pool.find(fault)
+        election_s = 0.0
+        if hurried and job.value > Value.REQUIRED:
+            election_s = (job.seconds + self.pool.boot_s * (cluster is None)) / elections if elections else math.inf
         measured = self._measured
         # The case would have to be repeated once the failover is known.
         unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
         # Few clusters can shape links. Left to the end, those cases would wait for a new one while the rest idle.
         anywhere = not (measured and fault in self._shaping)
         dispensable = job.value is Value.REQUIRED and not fault.fails_over
-        if (cluster := self.pool.find(fault)) is None:
+        if cluster is None:
             return _Cost(
                 unsized,
+                election_s,
                 boots=True,
                 other_clock=fault.shifts_clock,
                 untimely_disk=fault.on_disk != measured,  # faulty disks would distort the first measurements
@@ -253,6 +269,7 @@ class ClusterPlan:
             )
         return _Cost(
             unsized,
+            election_s,
             boots=False,
             other_clock=fault.shifts_clock != cluster.skewed,
             misses_leader=self._misses_leader(job, cluster),
@@ -352,6 +369,8 @@ class ClusterPlan:
         beside = self._beside_server
         if not pool.boot_s:
             self._pace.direct = all(map(_uses_own_nodes, self._state.log.runs))
+        # A cluster that has started beside the shared server needs nothing that another one has.
+        pool.overlaps = beside and pool.boot_s > 0 and self._refusal is None and self._executor.load.dask is None
         crowded = beside or pool.booting > 0 or len(pool) > min(1, len(pool.idle))
         try:
             return await pool.take(fault, *self._equipment(fault))
@@ -361,9 +380,8 @@ class ClusterPlan:
 
     def _equipment(self, fault: ClusterFault) -> tuple[list[FaultSpec], Collection[ClusterFault]]:
         """Return the faults that a new cluster for `fault` is equipped for, and those that it cannot get."""
-        has_others = len(self.pool) > 0 or self.pool.booting > 0
-        # Agents that can delay or reset a link relay all its traffic, so one cluster does that for the others.
-        spared = self._plan.base.deployment and has_others and fault not in self._shaping
+        # Agents that can delay or reset a link relay all its traffic, which costs more than starting another cluster.
+        spared = self._plan.base.deployment and fault not in self._shaping
         lacks = self._shaping if spared else ()
         specs: list[FaultSpec] = []
         for planned, case in self._cases.values():

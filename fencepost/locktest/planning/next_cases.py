@@ -58,6 +58,8 @@ class Job:
     seconds: float
     value: Value = Value.USUAL
     on_cluster: bool = False
+    #: Whether an idle cluster suits it, so that its first run need not wait for a start.
+    has_cluster: bool = False
     #: Whether the service has proved slower than the latest run allowed for.
     outdated: bool = False
     #: Whether it is one of the node faults that run before all other cases.

@@ -67,7 +67,8 @@ class RequestPlan:
         self._unseen: list[Run] = []
         self._unstarted: set[str] = set()
         self._unfinished: set[str] = set()
-        for situation in self._unplanned:
+        # All other cases wait for the traces that `_plan_if_usable` reads.
+        for situation in sorted(self._unplanned, key=lambda one: one not in (ACQUIRE, REFUSED)):
             self._add(situation.traced(subject), Value.URGENT)
         for case in node_cases.each_node(subject):
             self._add(case, Value.URGENT)
@@ -168,8 +169,9 @@ class RequestPlan:
             self._state.omissions.give_up(reason)
             return
         self.works = True
-        # Their wait is the longest, so it has to overlap with those of the traces and the required node faults.
-        self._add_all(late_cases.cases(subject), Value.URGENT)
+        # A long wait has to overlap with those of the traces and the required node faults. A short one would only take
+        # their CPU.
+        self._add_all(late_cases.cases(subject), Value.URGENT if subject.expires_slowly else Value.NEW_FAULT)
         listed = [*standard_cases.cases(subject), *named_cases.cases(subject)]
         traces = [self.jobs[name].case for name in self._situations]
         self._add_all([*listed, *server_cases.cases(subject), *node_cases.moved(subject, [*traces, *listed])])
@@ -286,7 +288,8 @@ class RequestPlan:
         self._unfinished.add(case.name)
         if self._subject.spec.selects(case.name):
             self._state.omissions.select()
-        if value in (Value.URGENT, Value.USUAL):  # a test is whole without random cases, and without shrinking
+        # A test is whole without random cases, and without shrinking.
+        if value in (Value.URGENT, Value.NEW_FAULT, Value.USUAL):
             self._state.agenda.add(case)
 
 

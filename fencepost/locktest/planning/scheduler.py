@@ -1,6 +1,7 @@
 """Runs a test's cases. `next_cases` chooses them from the two plans, and `Load` says when there is room for one.
 
-1. On a user's own replicated service, the traces and the required node faults run before all other cases.
+1. On a user's own replicated service, the traces and the required node faults run before all other cases. If those
+   faults mostly wait for a lease, the others start once the first failover is measured.
 2. If no cluster can run beside the shared server, as with fixed addresses, the two take turns: the server makes way for
    the required faults, returns for the request cases, and then leaves the rest of the time to the clusters.
 3. A `quiet` job runs alone, once no better job is left or `time_limit` admits no other.
@@ -14,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -36,6 +38,7 @@ from fencepost.locktest.planning.request_plan import RequestPlan
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.planning.time_limit import TimeLeft
 from fencepost.locktest.running.case_executor import Executor, logged
+from fencepost.locktest.running.load import CLUSTER_TICK_S
 from fencepost.locktest.running.shared_server import ServerState, SharedServer, Stop
 from fencepost.runs.results.outcome import Outcome
 
@@ -195,17 +198,33 @@ class Scheduler:
         can_go_first = self._can_overlap() or self._server.can_stop
         if elsewhere or not can_go_first:
             return waiting
-        if any(job.required for job in waiting):
+        if any(map(self._goes_first, waiting)):
             return [job for job in waiting if job.value <= Value.REQUIRED]
-        if any(job.required for job in self._running.values()):
+        if any(map(self._goes_first, self._running.values())):
             return [job for job in waiting if job.value <= Value.REQUIRED or job.on_cluster]
         return waiting
+
+    def _goes_first(self, job: Job) -> bool:
+        leaves_cpu = self._subject.expires_slowly and self._can_overlap() and job.value is not Value.URGENT
+        return job.required and not leaves_cpu
 
     async def _run_until_one_ends(self, group: asyncio.TaskGroup, waiting: list[Job]) -> bool:
         """Start waiting jobs as room appears, until a task ends. Return False if there is nothing to wait for."""
         tasks: list[asyncio.Task[None]] = []
+        time = asyncio.get_running_loop().time
+        jobs: list[Job] = []
+        chosen_s = -math.inf
+        before = len(waiting)
         while not any(task.done() for task in tasks):
-            self._start(group, waiting)
+            # The room changes with each tick. The choice among hundreds of jobs changes only with a start, or slowly.
+            if time() - chosen_s >= CLUSTER_TICK_S:
+                chosen_s = time()
+                jobs = self._startable(waiting)
+                before = len(waiting)
+                self._start_cluster_case(group, jobs, waiting)
+            self._start_request_cases(group, jobs, waiting)
+            if len(waiting) < before:
+                chosen_s = -math.inf
             tasks = [*self._running, *filter(None, [self._basics])]
             if not tasks:
                 return False
@@ -283,35 +302,37 @@ class Scheduler:
             return []  # the server resumes when the running clusters are done
         return list(jobs)
 
-    def _start(self, group: asyncio.TaskGroup, waiting: list[Job]) -> None:
-        """Start the best of the waiting jobs for which there is room, and remove them from the list."""
-        running = self._running.values()
-        jobs = self._startable(waiting)
+    def _start_cluster_case(self, group: asyncio.TaskGroup, jobs: Sequence[Job], waiting: list[Job]) -> None:
+        """Start one of the `jobs` on a cluster if there is room, and remove it from `waiting`."""
+        if self._clusters is None:
+            return
+        clusters = sum(job.on_cluster for job in self._running.values())
+        ready = [job for job in jobs if job.on_cluster and self._is_free(job)]
+        if (chosen := self._clusters.admit(ready, clusters, beside_server=self._server.runs)) is not None:
+            self._start(group, chosen, waiting)
+            self._used_a_cluster = True
 
-        def is_free(job: Job) -> bool:
-            return job.confirms is None or all(one.question != job.question for one in running)
-
-        def start(job: Job) -> None:
-            waiting[:] = [one for one in waiting if one.name != job.name]
-            self._forecast.begin(job)
-            self._running[group.create_task(self._run(job))] = job
-
-        clusters = sum(job.on_cluster for job in running)
-        if self._clusters:
-            ready = [job for job in jobs if job.on_cluster and is_free(job)]
-            if (chosen := self._clusters.admit(ready, clusters, beside_server=self._server.runs)) is not None:
-                start(chosen)
-                self._used_a_cluster = True
-                clusters += 1
+    def _start_request_cases(self, group: asyncio.TaskGroup, jobs: Sequence[Job], waiting: list[Job]) -> None:
+        """Start the best of the other `jobs` for which there is room, and remove them from `waiting`."""
+        clusters = sum(job.on_cluster for job in self._running.values())
         for job in (one for one in jobs if not one.on_cluster):
-            if not self._load.has_room(len(running) - clusters, clusters, urgent=_is_awaited(job)):
+            if not self._load.has_room(len(self._running) - clusters, clusters, urgent=_is_awaited(job)):
                 return
-            if is_free(job):
+            if self._is_free(job):
                 self._load.starting.add(job.case.name)
-                start(job)
+                self._start(group, job, waiting)
+
+    def _is_free(self, job: Job) -> bool:
+        return job.confirms is None or all(one.question != job.question for one in self._running.values())
+
+    def _start(self, group: asyncio.TaskGroup, job: Job, waiting: list[Job]) -> None:
+        waiting[:] = [one for one in waiting if one.name != job.name]
+        self._forecast.begin(job)
+        self._running[group.create_task(self._run(job))] = job
 
     async def _run(self, job: Job) -> None:
         self._state.log.begin(job.case.name, job.confirms)
+        self._executor.confirms_apart = self._starts_sooner_than_cases_end()
         try:
             if job.quiet and self._clusters:
                 await self._clusters.clear(spared_for=job)
@@ -329,6 +350,13 @@ class Scheduler:
                 self._agenda.close(job.name)
             if not job.on_cluster and job.confirms is None:
                 self._requests.new[job.name] = done.run
+
+    def _starts_sooner_than_cases_end(self) -> bool:
+        """Return whether further servers are known to start beside the shared one, and within a slow expiry."""
+        if self._clusters is None or self._load.dask is not None or self._subject.base.deployment is None:
+            return False
+        is_quick = 0 < self._clusters.pool.boot_s < 2 * self._subject.expiry_s(self._subject.lease_s)
+        return self._subject.expires_slowly and self._can_overlap() and is_quick
 
     async def _check_basics(self) -> None:
         self._state.omissions.select()
@@ -356,7 +384,7 @@ class Scheduler:
 
 
 def _is_awaited(job: Job) -> bool:
-    return job.value is Value.URGENT and job.question is None
+    return job.value is Value.URGENT and (job.question is None or job.confirms is not None)
 
 
 def _need_shared_server(jobs: Iterable[Job]) -> bool:

@@ -66,7 +66,8 @@ class TimeLeft:
             kept_s += (RUNS_MAX - 1) * self._run_s(job)
         elif self.starved or job.on_cluster:
             kept_s += self._run_s(job)
-        return not kept_s or self._run_s(job) + kept_s < self._left_s(job)
+        first_s = job.seconds if job.has_cluster else self._run_s(job)
+        return not kept_s or first_s + kept_s < self._left_s(job)
 
 
 def _is_costly_repeat(job: Job) -> bool:

@@ -61,6 +61,8 @@ class Executor:
         self._owner = server if discovers else None
         # A process can hold only one set of network namespaces, and the user's containers may be slow or run only once.
         self._starts_servers = not subject.base.is_deployed and not needs_namespaces(subject.base)
+        #: Whether a case that must run alone gets its own servers anyway, instead of stopping all others for a lease.
+        self.confirms_apart = False
         self._servers_used = ServersUsed()
         self._numbers = itertools.count(1)
         self._names: Counter[str] = Counter()
@@ -94,7 +96,8 @@ class Executor:
         else:
             # A line in a shared log would not say which case has caused it.
             needs_server = case.alone or bool(adapters.log_patterns(scenario))
-            shared = not case.own_server and not (needs_server and self._starts_servers)
+            apart = (needs_server and self._starts_servers) or (case.alone and self.confirms_apart)
+            shared = not (case.own_server or apart)
             placed = self._shared(scenario, folder) if shared else scenario
             async with self.load.server(exclusive=case.alone) if shared else self._room_for_own_server():
                 failure = await self._record(case, placed, folder, interrupts, shared=shared)

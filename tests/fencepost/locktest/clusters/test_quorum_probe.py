@@ -114,6 +114,13 @@ async def test_nothing_is_measured_unless_a_case_swaps_majorities(run):
     assert set(ran) == {"pause.n1"}
 
 
+@pytest.mark.parametrize(("server", "measured"), [("etcd", False), ("nats", True)])
+async def test_a_server_that_elects_its_own_leader_is_not_measured(run, tmp_path, server, measured):
+    (tmp_path / "lock.py").write_text(f"{ADAPTER}    server = {server!r}\n")
+    ran, _ = await run({"quorum-stop": "waits"}, only=("cluster.rolling-restart",))
+    assert ("quorum-stop" in ran, "rolling-restart" in ran) == (measured, True)
+
+
 async def test_two_holders_during_the_measurement_are_a_failure(run):
     _, test_state = await run({"quorum-stop": TWO_HOLDERS})
     assert [cause.claim for cause in confirmation.confirmed_causes(test_state.log)] == ["mutual-exclusion"]

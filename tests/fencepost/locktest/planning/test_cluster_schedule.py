@@ -215,6 +215,15 @@ async def test_a_case_that_cannot_finish_in_time_is_left_out_and_shorter_ones_ru
     assert (happened, list(test_state.agenda.open)) == (["start", "pause.n1"], ["cluster.long-split"])
 
 
+@pytest.mark.parametrize(("limit_s", "first"), [(130, "restart-all"), (10_000, "long-split")])
+async def test_if_time_is_short_the_case_with_the_most_elections_a_second_goes_first(run, limit_s, first):
+    test_state = LockTestState()
+    test_state.agenda.deadline_s = time.monotonic() + limit_s
+    only = "cluster.long-split", "cluster.restart-all", "cluster.clients-apart", "cluster.cut-inbound.n"
+    happened, _ = await run(only, {}, test_state)
+    assert happened[1] == first
+
+
 @pytest.mark.parametrize(("hit", "noted"), [((), False), (("kill.n3",), True), (("kill.n3", "isolate.n1"), False)])
 async def test_a_fault_that_an_unknown_leader_evaded_is_named_and_not_repeated(run, hit, noted):
     only = "cluster.kill.n", "cluster.isolate.n"
@@ -333,6 +342,13 @@ def test_a_leader_must_be_replaced_while_the_leases_last(successor, lease_s, rea
     assert (case.unmet(Evidence(history, None, Path())) is None) is reached
 
 
+def test_cuts_that_depose_a_leader_heal_promptly_and_others_stay_silent():
+    aim = faults.aim_at("n1", ("n1", "n2", "n3"))
+    cuts = (one for one in faults.FAULTS if any(spec.fault == "partition" for spec in one.specs(aim)))
+    prompt = {one.name: dict(one.specs(aim)[0].options).get("resume") == "prompt" for one in cuts}
+    assert prompt == {"isolate": True, "split": True, "long-split": False, "cut-inbound": False, "cut-outbound": False}
+
+
 @pytest.mark.parametrize("caught_up", [False, True])
 def test_a_lag_counts_only_if_it_lasts_until_the_kill(caught_up):
     subject = subject_of(for_test("mongodb", LockTestSpec()))
@@ -383,5 +399,5 @@ async def test_only_the_clusters_that_delay_or_reset_links_relay_their_traffic(t
     spec = LockTestSpec(only=("cluster.no-fault", "cluster.kill.", "cluster.slow.", "cluster.reset."))
     lock, test_state = subject_of(for_test(str(black_box.PROJECT / "lockd_client"), spec)), LockTestState()
     await schedule(lock, SimpleNamespace(folder=RunFolder(tmp_path), run=execute), test_state, jobs=2, requests=False)
-    assert (relaying[:2], unequipped) == ([True, False], [])
+    assert (relaying[0], any(relaying), unequipped) == (False, True, [])
     assert {"cluster.slow.lock3", "cluster.reset.lock3"} <= {run.name for run in test_state.log.runs}

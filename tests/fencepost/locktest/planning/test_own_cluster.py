@@ -68,6 +68,9 @@ class World:
     #: The agenda's estimates for the required faults and the whole test, each with when it was seen.
     estimates: list = field(default_factory=list)
     result: object = None
+    confirms_apart: bool = False
+    #: For each confirming run of a request case, whether it was to get servers of its own.
+    apart: list = field(default_factory=list)
 
     def beside(self, span, others):
         return [one for one in others if one is not span and one.start_s < span.end_s and span.start_s < one.end_s]
@@ -77,6 +80,7 @@ class World:
 
     async def run(self, case, _record=None):
         self.runs.append(span := Span(case.name, now()))
+        self.apart += [self.confirms_apart] * case.alone
         if (needed_s := self.state.agenda.needed_s) is not None:
             self.estimates.append((now(), self.state.agenda.required_s, needed_s))
         seconds = CLUSTER_CASE_S if case.name.startswith("cluster.") else REQUEST_CASE_S
@@ -125,11 +129,12 @@ def tested(lock, tmp_path, monkeypatch):
     failover = Failover(True, FAILOVER_S, FAILOVER_S + 4)
     monkeypatch.setattr(cluster_plan.failovers, "observe", lambda round, _: failover if round.fault.deposes else None)
 
-    def run(limit_s=math.inf, *, jobs=3, fixed=False, fragile=(), broken=()):
+    def run(limit_s=math.inf, *, jobs=3, fixed=False, fragile=(), broken=(), lease_s=3):
         world = World(RunFolder(tmp_path), fragile, broken)
         monkeypatch.setattr(worker, "started", world.cluster)
         monkeypatch.setattr(fixed_addresses, "are_used", lambda _: fixed)
-        limited = replace(lock, spec=replace(lock.spec, budget_ns=None if math.isinf(limit_s) else limit_s * 10**9))
+        budget_ns = None if math.isinf(limit_s) else limit_s * 10**9
+        limited = replace(lock, spec=replace(lock.spec, budget_ns=budget_ns, lease_ms=1000 * lease_s))
 
         async def test():
             world.state.agenda.deadline_s = now() + limit_s
@@ -163,6 +168,21 @@ def test_the_required_faults_come_first_and_are_sized_by_the_first_failover(test
     assert required_s == pytest.approx(last_s - seen_s, rel=0.5)
     assert needed_s == pytest.approx(max(span.end_s for span in world.runs) - seen_s, rel=0.5)
     assert world.state.agenda.needed_s is None
+
+
+@pytest.mark.slow
+def test_with_a_slow_expiry_the_request_cases_wait_only_for_the_first_failover(tested):
+    world, code = tested(jobs=4, lease_s=20)
+    (kill,) = world.of(FAILOVERS[0])
+    assert kill.end_s <= world.of(REQUESTS)[0].start_s < max(world.of(name)[0].end_s for name in REQUIRED)
+    assert code == Exit.VALID
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("lease_s", "fixed", "apart"), [(20, False, True), (3, False, False), (20, True, False)])
+def test_a_confirmation_gets_its_own_servers_if_they_start_sooner_than_a_lease_ends(tested, lease_s, fixed, apart):
+    world, code = tested(lease_s=lease_s, fixed=fixed, broken=("acquire.SET.kill",))
+    assert (code, world.apart) == (Exit.VIOLATED, [apart])
 
 
 @pytest.mark.slow

@@ -9,6 +9,7 @@ BOOT_S = 30
 JOBS = {
     "required": Job("required", None, "", 40, Value.REQUIRED, on_cluster=True),
     "cluster": Job("cluster", None, "", 40, Value.NEW_FAULT, on_cluster=True),
+    "ready": Job("ready", None, "", 40, Value.NEW_FAULT, on_cluster=True, has_cluster=True),
     "repeat": Job("repeat", None, "", 40, Value.RERUN, on_cluster=True, question="gap"),
     "request": Job("request", None, "", 5),
     "alone": Job("alone", None, "", 20, Value.QUIET, question="starvation", quiet=True),
@@ -27,6 +28,8 @@ JOBS = {
         ("request alone", 35, True, "request alone"),
         ("request alone", 28, True, "alone"),
         ("cluster", 130, False, ""),
+        ("cluster ready", 130, False, "ready"),
+        ("ready", 100, False, ""),
     ],
 )
 def test_time_is_kept_for_repeats(waiting, left_s, starved, admitted):
