@@ -54,6 +54,9 @@ class Follows(StrEnum):
     INTERRUPTED = "interrupted"
 
 
+#: The writes for a snapshot take longer than the rest of an epoch, so its pairs are repeated this much more rarely.
+SNAPSHOT_COST = 3
+
 #: Two aspects, in the order of `Situation.aspects`.
 Pair = tuple[str, str]
 
@@ -104,7 +107,8 @@ def dealt(
         draws.shuffle(candidates)
         # One new pair outweighs the other nine.
         card = max(candidates, key=lambda one: sum(0.1 ** counts[pair] for pair in pairs(one.aspects(leases))))
-        counts.update(pairs(card.aspects(leases)))
+        for pair in pairs(card.aspects(leases)):
+            counts[pair] += SNAPSHOT_COST if Misses.SNAPSHOT in pair else 1
         yield card
         # A node leads two epochs after it left, and a snapshot in between would erase its damage.
         spares = card.follows is Follows.LEADS

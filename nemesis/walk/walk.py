@@ -399,9 +399,7 @@ class Walk:
 
     async def _leave(self, spec: FaultSpec, node: str, situation: Situation | None) -> Fault | None:
         """Inject a fault, and give its node the writes that it must have in flight."""
-        # A node must be catching up when it is interrupted.
-        is_interrupted = situation is not None and situation.follows is Follows.INTERRUPTED
-        if spec.fault == kinds.PARTITION and (is_interrupted or next(self._prompt_cuts)):
+        if spec.fault == kinds.PARTITION and self._resumes_promptly(situation):
             spec = moves.prompt(spec)
         if situation is None or situation.in_flight is InFlight.NOTHING:
             return await self._faults.inject(spec)
@@ -417,6 +415,13 @@ class Walk:
         fault = await self._faults.inject(spec)
         await self._faults.heal(cut)
         return fault
+
+    def _resumes_promptly(self, situation: Situation | None) -> bool:
+        if situation is not None and situation.follows is Follows.INTERRUPTED:
+            return True  # or its node would not be catching up yet
+        if self._terrain.lease_s:
+            return True  # the backoff would last as long as the lease
+        return next(self._prompt_cuts)
 
     def _send_writes(self, node: str, in_flight: InFlight) -> None:
         self._load.rush(node)

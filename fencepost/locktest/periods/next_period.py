@@ -45,6 +45,7 @@ class Cluster:
     abandoned: AbandonedKeys
     lap: Sequence[Mode]
     booting: bool = True
+    is_at_full_rate: bool = False
     is_ending: bool = False
     #: The kinds that it has had, the latest first, and the last calls of its previous period.
     had: list[str] = field(default_factory=list)

@@ -47,6 +47,7 @@ from fencepost.locktest.results.result import EXPIRY, FULL_CRASH
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
+from nemesis.walk.walk import FULL_RATE
 
 #: What a period usually takes after its last fault has begun.
 ENDING_S = 8
@@ -118,7 +119,9 @@ class Searcher:
         running = len(self.clusters)
         if running >= self._clusters_max or self._spare_s() < self.boot_s + SHORTEST_S:
             return False
-        return self._executor.load.has_room_for_search(running, 1 + sum(one.booting for one in self.clusters))
+        # Like a start, a period at full rate takes whatever CPU there is, and shows nothing about the usual load.
+        unusual = sum(one.booting or one.is_at_full_rate for one in self.clusters)
+        return self._executor.load.has_room_for_search(running, 1 + unusual)
 
     def _spare_s(self) -> float:
         return self._state.agenda.spare_s - ENDING_S
@@ -237,6 +240,7 @@ class Searcher:
             case = period.case
             is_repeat = bool(self._state.log.of(case.name))
             self._unfinished[case.name] = cluster
+            cluster.is_at_full_rate = case.scenario.workload.rate >= FULL_RATE
             record = partial(process.record, earlier=[*cluster.last_calls, *period.demands])
             attempt = await self._executor.run(case, record, own_keys=False)
             del self._unfinished[case.name]
