@@ -155,7 +155,8 @@ class Blame(Exchanges):
         if self.overlap is None:
             return []
         holder, rival = self.overlap
-        end = self.decided(rival)
+        # A background renewal may look like the acquire's last request, and be answered after it has returned.
+        end = min(self.decided(rival), end_of(rival))
         found = []
         for call in (*self.history.operations, *self.process_events):
             if call.f == "acquire" or call.reason is Reason.STAGED or not self.held_until < start_of(call) < end:
