@@ -31,6 +31,7 @@ from checker.timeline import Timeline
 from cluster.libraries.clients import DRIVER
 from cluster.places.docker import engine
 from nemesis.kinds import KINDS, TargetType
+from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses
 
 #: The adapter, the image and its tag for each directory of `bench/releases`.
 SERVICES = {
@@ -134,7 +135,7 @@ def _of_cases(store: Path) -> Counter[str]:
 
 def _print_situations(counts: Mapping[str, int]) -> None:
     """Print how often each pair of aspects occurred. A dash marks a pair that is not possible."""
-    rows, columns = (list(dict.fromkeys(name.split("+")[side] for name in counts)) for side in (0, 1))
+    rows, columns = [*LEAVES, *InFlight, *Misses, *Leases], [*InFlight, *Misses, *Leases, *Follows]
     print(f"{sum(map(bool, counts.values()))} of {len(counts)} pairs occurred")
     print(" " * 11, *(f"{column:>11}" for column in columns))
     for row in rows:

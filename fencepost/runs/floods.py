@@ -77,7 +77,7 @@ class Floods:
     async def _acquire(self, node: str, thread: int) -> Outcome:
         with contextlib.suppress(NodeUnreachable):
             caller = await self._processes.connect(self._names[node], self._workload.timeout_ms / 1000)
-            caller.using(thread=thread, instance=0 if self._shares_adapter else thread)
+            caller.using(thread=thread, instance=0 if self._shares_adapter else thread, silent=True)
             return await caller.acquire(next(self._keys), self._workload.lease_ms, 0)
         return Outcome("fail")
 

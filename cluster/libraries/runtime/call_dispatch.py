@@ -98,8 +98,8 @@ class Client:
         except BaseException as error:
             if call.get("cancelled") and isinstance(error, asyncio.CancelledError):
                 return {"unknown": "gave up" if call["call"].startswith("acquire") else "cancelled"}
-            # In one write, because each wakes the harness.
-            print(tracebacks.formatted(error), end="", file=sys.stderr)
+            if not call.get("silent"):  # a flood's calls are meant to fail
+                print(tracebacks.formatted(error), end="", file=sys.stderr)  # in one write: each wakes the harness
             certain = self._instances[0].exceptions("certain") if self._instances else ()
             expected = self._instances[0].exceptions("expected") if self._instances else ()
             # An adapter that is older than this attribute may use its name for something else.

@@ -2,7 +2,7 @@
 
 1. The search begins with a brief period without faults, to see that the lock works at all.
 2. Until a failover has been measured, a period has only whole failovers.
-3. Then the periods follow the laps of `modes`.
+3. Then the periods follow the laps of `modes`. One with expiries has few epochs, so it may need a second try.
 4. After a period with a short lease, one without faults demands the keys that were abandoned.
 """
 
@@ -80,6 +80,7 @@ class Chooser:
         self._expires = promises.lease != "never" and promises.permits == 1 and availability.CLAIM in plan.base.checks
         self._has_shown_expiry = False
         self._has_stuck_key = False
+        self._has_repeated_expiries = False
         #: The mode that led to the latest violation, with which trials begin.
         self._suspect: Mode | None = None
 
@@ -120,6 +121,9 @@ class Chooser:
             return self._suspect
         if outages(cluster.kinds) and not self.measurements.has_failover:
             return modes.FAILOVERS
+        if cluster.mode == modes.EXPIRIES and self._situations.lacks_expiries and not self._has_repeated_expiries:
+            self._has_repeated_expiries = True
+            return modes.EXPIRIES
         while True:
             mode = cluster.lap[self._turns[cluster.lap] % len(cluster.lap)]
             self._turns[cluster.lap] += 1

@@ -51,6 +51,10 @@ class SituationCounts:
         options = sorted((*walk.options, (kinds.SITUATIONS, tuple(one.name for one in first))))
         return replace(period, nemesis=(replace(walk, options=tuple(options)),))
 
+    @property
+    def lacks_expiries(self) -> bool:
+        return any(Leases.END in pair and not self._counts[pair] for pair in self._possible)
+
     def figures(self) -> dict[str, int]:
         return {"+".join(pair): self._counts[pair] for pair in self._possible}
 

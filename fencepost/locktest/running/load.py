@@ -85,14 +85,10 @@ class IdleMeter:
 
 
 class ClusterRoom:
-    """Keeps `limit`, the number of clusters that the CPU carries. It is never below `least`.
+    """Keeps `limit`, the number of clusters that the CPU carries. It is never below `least`."""
 
-    If it is `eager`, the second cluster needs no headroom.
-    """
-
-    def __init__(self, cores: int, least: int, *, eager: bool = False) -> None:
+    def __init__(self, cores: int, least: int) -> None:
         self._cores = cores
-        self._eager = eager
         self._least = least
         self.limit = max(least, cores // CLUSTER_CORES_MAX)
         self._meter = IdleMeter(CLUSTER_WINDOW_S)
@@ -114,8 +110,8 @@ class ClusterRoom:
 
     def _further(self, running: int, idle: float) -> int:
         """Return how many more clusters fit if each needs as much as a running one. Their number at most doubles."""
-        # The second halves the test. Its load is overestimated, since that of the first includes all other work.
-        spare = idle - (SATURATED if running == 1 and self._eager else HEADROOM) * self._cores
+        # The second halves the time. Its load is overestimated, since that of the first includes all other work.
+        spare = idle - (SATURATED if running == 1 else HEADROOM) * self._cores
         each = min(CLUSTER_CORES_MAX, (self._cores - idle) / running)
         if spare >= each * running:
             return running
@@ -145,7 +141,7 @@ class Load:
         self._share = usual // 4
         self._light = light
         self.clusters_max = min(jobs or CLUSTERS_MAX, CLUSTERS_MAX, cores * CLUSTERS_PER_CORE)
-        self._room = ClusterRoom(cores, cores if light else clusters_min, eager=not only_clusters)
+        self._room = ClusterRoom(cores, cores if light else clusters_min)
         #: If set, each thread of its workers has room for one cluster.
         self.dask: Workers | None = None
         #: How many cases run even on a busy machine. A user's own service has yet to show that it carries them.

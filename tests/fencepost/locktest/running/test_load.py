@@ -200,11 +200,9 @@ def test_more_cases_start_than_there_are_cores_only_if_those_are_idle(measured, 
     assert len(gate.starting) == starts
 
 
-@pytest.mark.parametrize(
-    ("running", "idle", "eager", "limit"), [(1, 1.1, True, 2), (1, 1.1, False, 1), (1, 1.0, True, 1), (2, 0.8, True, 2)]
-)
-def test_only_the_second_cluster_of_a_test_needs_no_headroom(monkeypatch, running, idle, eager, limit):
-    room = load.ClusterRoom(2, running, eager=eager)
+@pytest.mark.parametrize(("running", "idle", "limit"), [(1, 1.1, 2), (1, 1.0, 1), (2, 0.8, 2)])
+def test_only_the_second_cluster_needs_no_headroom(monkeypatch, running, idle, limit):
+    room = load.ClusterRoom(2, running)
     for now_s in (0, load.CLUSTER_WINDOW_S):
         monkeypatch.setattr(load, "_idle_s", lambda now_s=now_s: idle * now_s)
         room.measure(now_s, running, booting=False)
