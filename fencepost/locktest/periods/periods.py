@@ -30,7 +30,7 @@ from fencepost.scenario.lock_test import LEASES_MS
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
 from nemesis import kinds
 from nemesis.spec import FaultSpec
-from nemesis.walk.moves import MOVES, outages
+from nemesis.walk.moves import MOVES
 from workloads.behaviours import steady
 
 #: The length of a period without faults, and the least that is worth starting.
@@ -180,6 +180,7 @@ def _lease_ms(plan: Plan, bounds: Bounds, mode: Mode) -> int:
     """Return a lease that no outage is likely to end, unless the mode wants leases to end."""
     shortest_ms = plan.subject.spec.lease_ms
     if mode.brief_lease:
-        return 2 * shortest_ms if outages(mode.main) else shortest_ms
+        # A lost renewal shows only if its lease outlasts the failover. The other modes wait for leases to end.
+        return 2 * shortest_ms if mode.steps == kinds.FAILOVERS else shortest_ms
     lease_s = max(LEASE_S, math.ceil(bounds.outage_s / RENEWED_WITH_LEFT))
     return max(shortest_ms, min(1000 * lease_s, LEASES_MS[-1]))
