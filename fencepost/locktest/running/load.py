@@ -45,6 +45,8 @@ CLUSTER_BYTES, CASE_BYTES = 2 << 30, 64 << 20
 CLUSTER_CORES_MAX = 2
 #: The share of the cores that must stay idle for work to be added, since elections and restarts come in bursts.
 HEADROOM = 0.2
+#: What a second cluster adds to the load of the first, which includes Docker and all other work; measured on etcd.
+SECOND_CLUSTER_SHARE = 0.7
 #: With a smaller idle share, the machine is saturated.
 SATURATED = 0.05
 #: For how long idle time is measured. A cluster needs longer than a case, because it is idle during each election.
@@ -110,9 +112,10 @@ class ClusterRoom:
 
     def _further(self, running: int, idle: float) -> int:
         """Return how many more clusters fit if each needs as much as a running one. Their number at most doubles."""
-        # The second halves the time. Its load is overestimated, since that of the first includes all other work.
-        spare = idle - (SATURATED if running == 1 else HEADROOM) * self._cores
+        spare = idle - HEADROOM * self._cores
         each = min(CLUSTER_CORES_MAX, (self._cores - idle) / running)
+        if running == 1:  # a second one halves the time, so it needs no headroom
+            return int(idle - SATURATED * self._cores >= SECOND_CLUSTER_SHARE * each)
         if spare >= each * running:
             return running
         return max(0, math.floor(spare / each))

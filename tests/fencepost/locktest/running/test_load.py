@@ -200,7 +200,7 @@ def test_more_cases_start_than_there_are_cores_only_if_those_are_idle(measured, 
     assert len(gate.starting) == starts
 
 
-@pytest.mark.parametrize(("running", "idle", "limit"), [(1, 1.1, 2), (1, 1.0, 1), (2, 0.8, 2)])
+@pytest.mark.parametrize(("running", "idle", "limit"), [(1, 0.9, 2), (1, 0.8, 1), (2, 0.8, 2)])
 def test_only_the_second_cluster_needs_no_headroom(monkeypatch, running, idle, limit):
     room = load.ClusterRoom(2, running)
     for now_s in (0, load.CLUSTER_WINDOW_S):
