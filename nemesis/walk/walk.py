@@ -189,7 +189,8 @@ class Walk:
         await self._take_away(spec, node, next(self._restarts), situation)
         if not await self._restart_recovered():
             return False
-        if self._away and next(self._early_ends):
+        ends_early = next(self._early_ends)
+        if self._away and ends_early:
             await self._watch.any_serves(self._out(), self._draws.uniform(0, 1.5 * self._failover_s))
             self._is_settled = False
             return True
@@ -304,27 +305,27 @@ class Walk:
         since, (fault, situation) = self._watch.position, self._away[-1]
         if not await self._majority_serves():
             return False
-        # An election may begin all leases again.
-        expiry_s = now_s() + (self._terrain.lease_s if situation or fault.kind == kinds.PARTITION else 0)
-        if misses is Misses.SNAPSHOT and expiry_s > now_s():  # the writes fill the wait
-            await self._write_many()
-            self._load.set_rate(LOW_RATE)
-            misses = Misses.FEW
-        await asyncio.sleep(expiry_s - now_s())
-        if misses is Misses.LESS:
-            self._load.take_over(self._watch.serving_nodes(since, self._out()))
-            await self._await_answers()
-            return True
-        if not await self._read_back(since):
+        lease_s = self._terrain.lease_s if situation or fault.kind == kinds.PARTITION else 0
+        expiry_s = now_s() + lease_s  # an election may begin all leases again
+        # A lease that the new leader ends early shows only now.
+        if misses is not Misses.LESS and not await self._read_back(since):
             return False
-        if misses is Misses.SNAPSHOT and not self._load.has_suspect:
-            await self._write_many()
-            return await self._waits.calls_work(self._watch.serving_nodes(since, self._out()), self._out())
+        if misses is Misses.SNAPSHOT and not self._load.has_suspect and not await self._write_many(since):
+            return False
+        if not lease_s or self._load.has_suspect:
+            return True
+        await asyncio.sleep(expiry_s - now_s())
+        if misses is not Misses.LESS:
+            return await self._read_back(since)
+        self._load.take_over(self._watch.serving_nodes(since, self._out()))
+        await self._await_answers()
         return True
 
-    async def _write_many(self) -> None:
+    async def _write_many(self, since: int) -> bool:
         self._load.set_rate(FULL_RATE)
         await asyncio.gather(self._watch.await_grants(MANY_GRANTS, 3 * BRIEF_S), asyncio.sleep(BRIEF_S / 4))
+        self._load.set_rate(LOW_RATE)
+        return await self._waits.calls_work(self._watch.serving_nodes(since, self._out()), self._out())
 
     async def _await_answers(self) -> None:
         """Wait for the rivals' answers, and for those that a node which is cut off gives to the former holders."""

@@ -322,6 +322,12 @@ def test_a_situation_decides_how_a_node_leaves_and_returns(situation, expected):
 
 
 @pytest.mark.usefixtures("no_restarts")
+def test_keys_are_read_back_both_before_and_after_the_leases_end():
+    cluster = Cluster().walked(LEAVES, 1, steps="relays", situations=["pause+busy+behind+leads"], lease_s=5)
+    assert cluster.log == ["pause", "16 writes", "read back", "read back", "end pause"]
+
+
+@pytest.mark.usefixtures("no_restarts")
 def test_no_burst_meets_a_node_that_must_stay_ahead():
     situations = ["pause+flooded+ahead+leads"] + ["pause+busy+behind+leads"] * 2
     assert Cluster().walked(LEAVES, 20, steps="relays", situations=situations).struck_in_lull[:3] == [True, True, False]

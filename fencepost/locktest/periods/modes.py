@@ -53,7 +53,7 @@ EPOCHS = Mode(
     failovers=16,
 )
 #: Deals the `situations`. A real cluster manages few epochs, and mixed ones spend most on other things.
-SITUATIONS = Mode(kinds.RELAYS, 70, _OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=12)
+SITUATIONS = Mode(kinds.RELAYS, 60, _OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=12)
 #: The same with leases that end while a node is away.
 EXPIRIES = Mode(kinds.RELAYS, 30, _OUTAGES, failovers=5, brief_lease=True)
 #: With two nodes away, one may return under a leader that has itself caught up meanwhile. Kills cause no TCP backoff.
@@ -64,5 +64,5 @@ _OTHERS = tuple(kind for kind in MOVES if kind not in (*EPOCHS.main, *LEASES.mai
 HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, count=4, rate=50)
 
 #: The *lap* of a plain cluster, and that of a slower one with faulty disks and links.
-PLAIN_LAP = ROTATIONS, SITUATIONS, CRASHES, ROTATIONS, EXPIRIES, SITUATIONS, LEASES
+PLAIN_LAP = ROTATIONS, SITUATIONS, EXPIRIES, CRASHES, ROTATIONS, SITUATIONS, LEASES
 EQUIPPED_LAP = EPOCHS, EPOCHS, HINDRANCES, CRASHES, EPOCHS, HINDRANCES

@@ -61,7 +61,7 @@ class SituationCounts:
     def describe_missing(self) -> str | None:
         if not (missing := [name for name, count in self.figures().items() if not count]):
             return None
-        named = ", ".join(missing[:NAMED_MAX]) + ", ..." * (len(missing) > NAMED_MAX)
+        named = ", ".join(missing[:NAMED_MAX]) + " and others in test.json" * (len(missing) > NAMED_MAX)
         return f"{len(missing)} of {len(self._possible)} situations of a lost node did not occur: {named}"
 
 
