@@ -164,7 +164,7 @@ CLUSTER_PACE = "cluster"
 STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "rotations"
 MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS = STEPS
 #: Its option that names the first situations.
-SITUATIONS = "situations"
+FIRST = "first"
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 
@@ -605,7 +605,7 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     "short relays of any node, with few writes and no further restarts. The cluster recovers "
                     "between faults of `single` nodes, of `all`, `crashes` of one or all, and whole `failovers`",
                 ),
-                SITUATIONS: Parameter(
+                FIRST: Parameter(
                     Form.SITUATIONS,
                     about="with `mixed`, `leaders` or `relays`: the [situations](../guides/search.md#situations) to "
                     "begin with, such as `pause+flooded+ahead+leads`",

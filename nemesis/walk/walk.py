@@ -130,7 +130,7 @@ class Walk:
         """Yield the situations that the scenario names, and then others."""
         leases = Leases.END if self._terrain.lease_s else Leases.LAST
         deck = situations.possible(self._spec.named_kinds, leases, floods=self._floods is not None)
-        names = dict(self._spec.options).get(kinds.SITUATIONS, ())
+        names = dict(self._spec.options).get(kinds.FIRST, ())
         assert isinstance(names, tuple)
         first = [one for name in names if (one := situations.BY_NAME[str(name)]) in deck]
         yield from first

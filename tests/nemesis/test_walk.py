@@ -108,7 +108,7 @@ class Cluster(OtherLoad):
         async def run():
             watch = ServiceWatch(self.nodes, len(self.nodes))
             clients = asyncio.create_task(self.serve(watch))
-            options = ("kinds", tuple(kinds)), ("situations", tuple(situations)), ("steps", steps)
+            options = ("first", tuple(situations)), ("kinds", tuple(kinds)), ("steps", steps)
             spec = FaultSpec("random", for_ns=seconds * 10**9, options=options)
             terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",), **terms)
             waits = ServiceWaits(terrain, watch, self, lambda *event: self.given_up.append(event))

@@ -48,7 +48,7 @@ class SituationCounts:
         if not (deck := situations.possible(walk.named_kinds, leases, floods=floods.is_possible(period))):
             return period
         first = itertools.islice(situations.dealt(deck, leases, draws, self._counts), DEALT_MAX)
-        options = sorted((*walk.options, (kinds.SITUATIONS, tuple(one.name for one in first))))
+        options = sorted((*walk.options, (kinds.FIRST, tuple(one.name for one in first))))
         return replace(period, nemesis=(replace(walk, options=tuple(options)),))
 
     @property

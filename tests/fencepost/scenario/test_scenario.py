@@ -32,6 +32,7 @@ from fencepost.scenario import (
 from nemesis.kinds import KINDS, Form, TargetType, Value, parameters
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS, FaultSpec, Trigger, validate
+from nemesis.walk import situations
 from workloads import kinds
 from workloads.spec import Step, WorkloadSpec
 
@@ -210,6 +211,7 @@ VALUES: dict[Form, st.SearchStrategy[Value]] = {
     Form.ORDINAL: st.integers(1, 9),
     Form.PATTERN: st.sampled_from(["*", "log", "snap/*"]),
     Form.CLOCK: st.sampled_from(["lease", "wall"]),
+    Form.SITUATIONS: st.lists(st.sampled_from(sorted(situations.BY_NAME)), min_size=1).map(tuple),
     Form.KINDS: st.lists(st.sampled_from(sorted(set(KINDS) - {"random"})), unique=True, min_size=1).map(tuple),
 }
 
