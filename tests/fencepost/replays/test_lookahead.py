@@ -14,7 +14,7 @@ from fencepost.replays.reduction.lookahead import Lookahead, Wanted
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance
 from fencepost.scenario import fixed_addresses
 from fencepost.scenario.reproduces import Reproduces
-from tests.fencepost.replays.test_reduction import OUTLINE, kinds, scenario
+from tests.fencepost.replays.outlines import OUTLINE, kinds, scenario
 from tests.patience import until
 
 #: A trial takes so many steps, and one more to remove its cluster if it is stopped.

@@ -15,7 +15,7 @@ from fencepost.exits import Finished
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.replays import Shown
 from fencepost.replays.reduction import failed_drafts, reducer, stored
-from fencepost.replays.reduction.outline import Call, Election, Fault, Outline
+from fencepost.replays.reduction.outline import Call
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance
 from fencepost.replays.reduction.retelling import retold
 from fencepost.replays.reduction.trial_end import TrialEnd
@@ -24,26 +24,17 @@ from fencepost.runs import runner
 from fencepost.scenario import load, override
 from fencepost.scenario.reproduces import Reproduces
 from nemesis.spec import FaultSpec
-
-LEASE = (("lease_ms", 30_000), ("wait_ms", 0))
-TWO_GRANTS = Call(1, 1.1, 4, "n1", "acquire", "a", LEASE, 1), Call(9, 9.1, 7, "n2", "acquire", "a", LEASE, 2)
-FAILOVER = Election(-math.inf, "n1"), Election(4, "n2")
-
-
-def fault(kind, node, start_s, end_s, **options):
-    return Fault(FaultSpec(kind, (node,), options=tuple(options.items())), start_s, start_s, end_s)
-
-
-POWER, CLOCK, PAUSE = (
-    fault("power-cut", "n1", 2, 5),
-    fault("clock", "n2", 6, 12, clock="wall", jump=120 * 10**9),
-    fault("pause", "n3", 7, 8),
+from tests.fencepost.replays.outlines import (
+    CLOCK,
+    FAILOVER,
+    OUTLINE,
+    PAUSE,
+    POWER,
+    TWO_GRANTS,
+    fault,
+    kinds,
+    scenario,
 )
-OUTLINE = Outline(("n1", "n2", "n3"), TWO_GRANTS, (POWER, CLOCK, PAUSE), FAILOVER)
-
-
-def kinds(outline):
-    return [fault.spec.fault for fault in outline.faults]
 
 
 def bug_of(*enough, otherwise=Shown.NOTHING, runs=math.inf):
@@ -161,19 +152,6 @@ def test_without_its_failover_the_old_leader_takes_the_part_of_the_new_one():
     outline = OUTLINE.without([POWER])
     assert (outline.elections, outline.faults[0].targets, outline.calls[1].node) == (FAILOVER[:1], ("n1",), "n1")
     assert OUTLINE.without([PAUSE]).elections == FAILOVER
-
-
-def scenario(folder, mutant, faults, check="mutual-exclusion", roles=""):
-    (folder / "s.yaml").write_text(f"""
-place: sim
-nodes: 3
-mutant: {mutant}
-time_limit: 8s
-workload: {{kind: mutex, clients: 6, keys: 4, rate: 20/s, lease: 6s, hold: 100ms..2s}}
-roles: {{{roles}}}
-nemesis: [{faults}]
-checks: [{check}]""")
-    return load(folder / "s.yaml")
 
 
 @pytest.mark.parametrize(

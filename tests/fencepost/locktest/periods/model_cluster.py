@@ -188,7 +188,9 @@ class Model:
 
         record(NEMESIS, "info", "phase", value={"name": "main", "clients": threads, "nodes": len(NODES)})
         self.report_leader()
-        walk = asyncio.create_task(driver.run(self, signal) if driver else asyncio.sleep(0))
+        walk = asyncio.create_task(
+            driver.run(self, signal, SimpleNamespace(processes=None)) if driver else asyncio.sleep(0)
+        )
         try:
             await clients.run(workload.main)
         finally:
