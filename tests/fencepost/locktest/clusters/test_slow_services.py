@@ -71,11 +71,20 @@ def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stal
     assert [one.name for one in result.overlaps] == ["cluster.disk-stall.leader"]
 
 
+#: PySyncObj confirms a grant without syncing its journal.
+UNSYNCED_JOURNAL = (
+    "power-one",
+    "power-majority",
+    "power-one.before-write-data-journal.meta.tmp",
+    "power-one.before-rename-data-journal.meta.tmp",
+)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "faults"),
     [
-        ("pysyncobj", ("clock-forward", "clock-back")),
+        ("pysyncobj", ("clock-forward", "clock-back", *UNSYNCED_JOURNAL)),
         ("patroni", ("split", "isolate", "clock-forward")),
         ("patroni-sync", ("clock-forward", "clock-back")),
     ],
