@@ -19,6 +19,7 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import State
 from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.sequences import actions
 from tests.fencepost.locktest import replay
 from tests.sampling import first_quick
 
@@ -89,7 +90,10 @@ def check(name, kind, draw, folder):
     for run in own:
         plant(kind, run, share)
 
+    executed = set()
+
     async def run(self, asked, *more):
+        executed.add(asked.name)
         attempt = await execute(self, asked, *more)
         return with_doubt(attempt) if (kind, asked.name, self.asked[case]) == ("doubt", case, 1) else attempt
 
@@ -100,6 +104,9 @@ def check(name, kind, draw, folder):
         contextlib.suppress(replay.StaleRecordingError),  # a spoiled trace leads to fewer cases
     ):
         replay.replayed(name, folder, only=(case,))
+    if case.startswith(actions.PREFIX) and case not in executed:  # only the reduction of a longer sequence asks for it
+        check(name, kind, draw, folder / "again")
+        return
 
     def tolerating(failures, safety_only=False):
         tolerance = Tolerance(safety_only, {one.id: Accepted(one.id, "known") for one in failures})
