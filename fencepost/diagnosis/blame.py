@@ -380,9 +380,19 @@ class Blame(Exchanges):
         if (suspect := self.suspected_release) is None:
             return self.stale_removal
         call = self.sender(suspect)
+        if call is not None and call.outcome == "fail" and self._follows_stale_renewal(call):
+            return None  # both calls say that they changed nothing, so either may have ended the grant
         earlier = (request for request in (self.writes(call) if call else ()) if request.index < suspect.index)
         during = (request for request in earlier if (self.arrival(request) or 0) > end_of(self.grants[0]))
         return next((one for one in (suspect, *during) if not self.changed_nothing(one)), None)
+
+    def _follows_stale_renewal(self, release: Operation) -> bool:
+        """Return whether the client's last call was a renewal that may have changed the lock during the lost grant."""
+        own = (call for call in self.history.by_key[release.key] if self.client(call) == self.client(release))
+        last = next((call for call in reversed(list(own)) if call.index < release.index), None)
+        writes = self.writes(last) if last is not None and last.f == "renew" else ()
+        during = (write for write in writes if (self.arrival(write) or 0) > end_of(self.grants[0]))
+        return not all(map(self.changed_nothing, during))
 
     @cached_property
     def stale_removal(self) -> Record | None:

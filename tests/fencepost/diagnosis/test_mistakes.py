@@ -70,6 +70,18 @@ OVERLAPS = {
         f"{EXPIRED}; {grant(1)}; > 0 SET OK; 0 release k; > 0 DEL 1; 0 ok; {grant(2)}",
         ("DEL", "release", "release without an owner check"),
     ),
+    "a refused release": (
+        f"{EXPIRED}; {grant(1)}; 0 release k; > 0 POST 200; 0 fail; {grant(2)}",
+        ("POST", "release", "release without an owner check"),
+    ),
+    "a refused release after a refused renewal, of which either freed the lock": (
+        f"{EXPIRED}; {grant(1)}; 0 renew k; > 0 PUT 200; 0 fail; 0 release k; > 0 POST 200; 0 fail; {grant(2)}",
+        (None, "acquire", None),
+    ),
+    "a refused release after a renewal that only read": (
+        f"{EXPIRED}; {grant(1)}; 0 renew k; > 0 GET; 0 fail; 0 release k; > 0 POST 200; 0 fail; {grant(2)}",
+        ("POST", "release", "release without an owner check"),
+    ),
     "a renewal in time": (f"{grant(0)}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok", (None, "renew", None)),
     "no evidence": (f"{grant(0)}; {grant(1)}", (None, "acquire", None)),
     "a slow poll": (f"0 acquire k; > 0 SET; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok", ("SET", "acquire", None)),
