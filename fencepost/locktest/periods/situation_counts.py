@@ -12,7 +12,7 @@ from checker import History
 from checker.timeline import Timeline
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.periods import modes, periods
-from fencepost.locktest.periods.absences import Absences
+from fencepost.locktest.periods.absences import FLOODED, SNAPSHOT, Absences
 from fencepost.runs import floods
 from fencepost.runs.walk_driver import outlasted_s
 from fencepost.scenario import Scenario, fault_plan
@@ -20,12 +20,26 @@ from nemesis import kinds
 from nemesis.partition_shapes import minority
 from nemesis.walk import situations
 from nemesis.walk.decks import DECKS
-from nemesis.walk.situations import Follows, Leases, Pair
+from nemesis.walk.situations import Follows, InFlight, Leases, Misses, Pair
 
 #: So many situations have all pairs. The walk deals any further ones itself.
 DEALT_MAX = 14
-#: How many missing pairs the output names.
-NAMED_MAX = 3
+#: What each aspect says of a node, for a reader who does not know its name.
+_PHRASES: dict[str, str] = {
+    kinds.PARTITION: "is cut off",
+    kinds.PAUSE: "is paused",
+    kinds.KILL: "is killed",
+    InFlight.NOTHING: "leaves with no unconfirmed write",
+    InFlight.FEW: "leaves with a few unconfirmed writes",
+    InFlight.MANY: f"leaves with over {FLOODED} unconfirmed writes",
+    Misses.LESS: "returns with the longest log",
+    Misses.FEW: "misses some writes",
+    Misses.SNAPSHOT: f"misses {SNAPSHOT} writes",
+    Leases.LAST: "misses no expiry",
+    Leases.END: "misses an expiry",
+    Follows.LEADS: "leads after its return",
+    Follows.INTERRUPTED: "loses its leader while it catches up",
+}
 
 
 @dataclass(slots=True)
@@ -59,10 +73,10 @@ class SituationCounts:
         return {"+".join(pair): self._counts[pair] for pair in self._possible}
 
     def describe_missing(self) -> str | None:
-        if not (missing := [name for name, count in self.figures().items() if not count]):
+        if not (missing := [pair for pair in self._possible if not self._counts[pair]]):
             return None
-        named = ", ".join(missing[:NAMED_MAX]) + " and others in test.json" * (len(missing) > NAMED_MAX)
-        return f"{len(missing)} of {len(self._possible)} situations of a lost node did not occur: {named}"
+        example = " and ".join(_PHRASES[aspect] for aspect in missing[0])
+        return f"{len(missing)} of {len(self._possible)} situations did not occur, such as a node that {example}"
 
 
 def _leases(plan: Plan, period: Scenario) -> Leases:

@@ -1,12 +1,15 @@
 """The situations that constructed histories show. Client i calls node n(i), and n1 leads at first."""
 
 import itertools
+from collections import Counter
 
 import pytest
 
 from checker.history import History
 from checker.timeline import Timeline
 from fencepost.locktest.periods.absences import Absences
+from fencepost.locktest.periods.situation_counts import SituationCounts
+from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses
 from tests.checker import script
 from tests.fencepost.locktest.stories import nemesis
 
@@ -102,3 +105,10 @@ def lost(node):
 )
 def test_what_follows_a_return(afterwards, expected):
     assert aspects(*AWAY, *afterwards) & {"leads", "interrupted"} == expected
+
+
+@pytest.mark.parametrize("aspect", [*LEAVES, *InFlight, *Misses, *Leases, *Follows])
+def test_any_aspect_can_be_reported_as_missing(aspect):
+    pair = aspect, aspect
+    assert SituationCounts(_possible=[pair]).describe_missing()
+    assert SituationCounts(Counter([pair]), [pair]).describe_missing() is None
