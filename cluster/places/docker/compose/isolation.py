@@ -90,7 +90,9 @@ def dropped(project: Document, nodes: Collection[str]) -> Iterator[str]:
     """Yield each setting that the run leaves out, with the services or networks that have it."""
     services, networks = project["services"], _section(project, "networks")
     found = {key: [name for name, one in services.items() if one.get(key)] for key in _REPORTED}
-    found["the restart policy while a fault lasts"] = [name for name in nodes if services[name].get("restart", "no") != "no"]
+    found["the restart policy while a fault lasts"] = [
+        name for name in nodes if services[name].get("restart", "no") != "no"
+    ]
     found["host-gateway"] = [name for name, one in services.items() if "host-gateway" in str(one.get("extra_hosts"))]
     found["enable_ipv6"] = [name for name, one in networks.items() if one.get("enable_ipv6")]
     found["driver"] = [name for name, one in networks.items() if one.get("driver", "bridge") != "bridge"]
