@@ -360,6 +360,8 @@ class ExpiresFiveTimesLate(Model):
         return super().expiry_s(5 * lease_s)
 
 
+#: The periods up to the first in which all nodes crash, if the period with expiries needs its second try.
+UNTIL_CRASH = 5
 #: A cluster, the periods that it gets, the claims that it violates, and what the second opinion notices.
 TABLE = [
     (Model, 2, set(), set()),
@@ -376,7 +378,7 @@ TABLE = [
     (NodeReturnsWithErrors, 1, {"recovery"}, {OUTAGE}),
     (NodeReturnsAndHangs, 1, {"available", "timely"}, {HANG, OUTAGE}),
     (NeverFailsOver, 1, {"recovery"}, set()),
-    (CircuitBreaker, 1, {"recovery"}, {OUTAGE}),
+    (CircuitBreaker, 1, {"available"}, {OUTAGE}),
     (OneClientNeverReconnects, 1, {"recovery"}, {OUTAGE}),
     (RecoversEverMoreSlowly, 3, {"recovery"}, {OUTAGE}),
     (NeverExpires, 1, {"available"}, set()),
@@ -385,7 +387,7 @@ TABLE = [
     (ElectionOnceLosesLeases, 1, {"available"}, set()),
     (ElectionLosesLeases, 1, {"available"}, set()),
     (ElectionLosesGrants, 2, {"mutual-exclusion"}, {OVERLAP}),
-    (KeepsLocksInMemory, 2, {"mutual-exclusion", "answers"}, {OVERLAP}),
+    (KeepsLocksInMemory, UNTIL_CRASH, {"mutual-exclusion", "answers"}, {OVERLAP}),
     (ElectionRepeatsTokens, 2, {"fencing"}, {TOKEN}),
     (ReleaseHangs, 2, {"available"}, {HANG}),
     (AcquireHangs, 2, {"available"}, {HANG}),
@@ -461,7 +463,10 @@ def test_a_demand_that_is_cut_off_keeps_what_it_has_shown(model, cut_off_s, code
 
 @pytest.mark.parametrize(
     ("model", "periods", "code", "is_listed"),
-    first_quick([(KeepsLocksInMemory, 1, 0, True), (KeepsLocksInMemory, 2, 1, False), (Model, 2, 0, False)], 1),
+    first_quick(
+        [(KeepsLocksInMemory, 1, 0, True), (KeepsLocksInMemory, UNTIL_CRASH, 1, False), (Model, UNTIL_CRASH, 0, False)],
+        1,
+    ),
 )
 def test_a_pass_says_if_the_nodes_never_crashed_together(model, periods, code, is_listed, tmp_path):
     result, _ = fuzz(model, tmp_path / "store", periods)
@@ -469,9 +474,10 @@ def test_a_pass_says_if_the_nodes_never_crashed_together(model, periods, code, i
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("cut_off_s", "code"), [(4, 3), (8, 1)])
+@pytest.mark.parametrize(("cut_off_s", "code"), [(1, 3), (4, 1)])
 def test_a_crash_of_all_nodes_counts_once_a_lock_held_across_it_is_challenged(cut_off_s, code, tmp_path):
-    assert fuzz(KeepsLocksInMemory, tmp_path / "store", 2, 1, cut_off=(".2", cut_off_s))[0]["exit_code"] == code
+    result, _ = fuzz(KeepsLocksInMemory, tmp_path / "store", UNTIL_CRASH, cut_off=(f".{UNTIL_CRASH}", cut_off_s))
+    assert result["exit_code"] == code
 
 
 class SlowToConnectLater(Model):
@@ -504,6 +510,8 @@ def test_a_summary_does_not_count_expiry_as_a_kind_of_fault(tmp_path):
 
 #: The periods of each search. An exit ends its period early, so a defect may show only in a later one.
 PERIODS = 4
+#: A crash of all nodes comes later than what the other defects need.
+LONGER = {KeepsLocksInMemory: UNTIL_CRASH}
 
 
 class Starves:
@@ -554,7 +562,7 @@ few = settings(max_examples=3, deadline=None, phases=[Phase.explicit, Phase.gene
 def exit_code(model, kinds, seed, **stalls):
     distracted = type(model.__name__, (Starves, Exits, model), stalls)
     with tempfile.TemporaryDirectory() as store:
-        return fuzz(distracted, store, PERIODS, seed, kinds=("kill", *kinds))[0]["exit_code"]
+        return fuzz(distracted, store, LONGER.get(model, PERIODS), seed, kinds=("kill", *kinds))[0]["exit_code"]
 
 
 @pytest.mark.slow
@@ -597,7 +605,7 @@ class AnExitStopsAll(Exits, Model):
 
 @pytest.mark.slow
 def test_an_exit_excuses_only_its_own_node(tmp_path):
-    result, _ = fuzz(AnExitStopsAll, tmp_path / "store", 5, kinds=("kill", "disk-full"))
+    result, _ = fuzz(AnExitStopsAll, tmp_path / "store", 10, kinds=("kill", "disk-full"))
     assert (result["exit_code"], [bug["claim"] for bug in result["failures"]]) == (1, ["recovery"])
 
 
@@ -609,9 +617,9 @@ class NodeOnceSpins(Starves, NodeOnceMissesItsProbe):
 
 
 class OnceLosesLocksWhileStarved(Starves, Heartbeats):
-    """Loses the locks of the starved node's clients, once their leases may have ended. An earlier loss is proof."""
+    """Loses the first locks of the starved node's clients, once their leases may have ended. Earlier, it is proof."""
 
-    starved, keys = "n3", frozenset()
+    starved, tokens = "n3", frozenset()
 
     @property
     def starved_s(self):
@@ -619,12 +627,15 @@ class OnceLosesLocksWhileStarved(Starves, Heartbeats):
 
     def elected(self):
         if (self.number, self.term) == (1, 3):
-            self.locks = {key: lock for key, lock in self.locks.items() if key not in self.keys}
+            asyncio.get_running_loop().call_later(1.5, self.lose)
+
+    def lose(self):
+        self.locks = {key: lock for key, lock in self.locks.items() if lock.token not in self.tokens}
 
     async def acquire(self, node, client, key, *more, **terms):
         outcome = await super().acquire(node, client, key, *more, **terms)
-        if (outcome.type, node) == ("ok", self.starved):
-            self.keys |= {key}
+        if (outcome.type, node, self.term) == ("ok", self.starved, 1):
+            self.tokens |= {outcome.value["token"]}
         return outcome
 
 
