@@ -37,8 +37,12 @@ class ChanceTable:
     @property
     def notes(self) -> list[str]:
         counts = (count for fault in self._faults.values() for count in fault.guarantees.values())
-        blind = "; blind: it would have been exempt" if any(count.blind for count in counts) else ""
-        return [f"A chance is a call whose wrong answer would have been reported{blind}.", *self._gaps()]
+        blind = (
+            " Blind calls are further ones, whose wrong answer would have been exempt."
+            if any(count.blind for count in counts)
+            else ""
+        )
+        return [f"A chance is a call whose wrong answer would have been reported.{blind}", *self._gaps()]
 
     def lines(self) -> Iterator[str]:
         """Yield the table and its notes as text; nothing if it has no rows."""
@@ -59,7 +63,8 @@ class ChanceTable:
         holders = {name: fault[ONE_HOLDER] for name, fault in self._faults.items() if ONE_HOLDER in fault.guarantees}
         idle = [name for name, count in holders.items() if not count.calls and name != NO_FAULT]
         if unchallenged := [name for name in idle if name != CLIENT_KILLS]:
-            yield f"No rival asked for a lock that was held across {', '.join(map(row_label, unchallenged))}."
+            faults = ", ".join(map(row_label, unchallenged))
+            yield f"No rival asked for a lock that was held across these faults: {faults}."
         if CLIENT_KILLS in idle:
             yield "A lock may end with its killed client, and no rival asked for it while its next holder had it."
         if mostly_blind := {name: count for name, count in holders.items() if _is_mostly_blind(count)}:

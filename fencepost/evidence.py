@@ -40,7 +40,7 @@ class Risk(Enum):
 def ruled_out(clean: int) -> str:
     """Return in words which rates would give so many clean runs in at most one attempt of twenty."""
     percent = 100 * (1 - Risk.ONCE.value ** (1 / clean))
-    return f"which rules out a rate above {math.ceil(round(percent, 6))}%"
+    return f"which rules out a bug that shows in over {math.ceil(round(percent, 6))}% of runs"
 
 
 @dataclass(frozen=True, slots=True)

@@ -197,7 +197,10 @@ def try_adapter(
         advice = "fix the adapter or, if it is right, the lock"
         console.print(f"a check failed: {advice}; the clients' logs are in {folder / 'clients'}", soft_wrap=True)
         raise Finished(Exit.VIOLATED)
-    raise Finished(Exit.UNKNOWN if CheckStatus.UNKNOWN in marks else Exit.VALID)
+    if CheckStatus.UNKNOWN in marks:
+        raise Finished(Exit.UNKNOWN)
+    console.print("the lock works without faults; `fencepost test` adds them", soft_wrap=True)
+    raise Finished(Exit.VALID)
 
 
 def _print_result(console: Console, answer: CheckResult) -> None:

@@ -248,7 +248,8 @@ class AdapterChecks:
             yield CheckResult(what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM)
         else:
             mark = CheckStatus.NOTE if seconds > 4 else CheckStatus.FINE
-            yield CheckResult(what, f"gives up after {seconds:.2f} s", mark)
+            unchecked = "" if self._timely else "; `timely` is not promised"
+            yield CheckResult(what, f"gives up after {seconds:.2f} s{unchecked}", mark)
 
     async def _waiter_is_served(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a waiter, when the lock is released"

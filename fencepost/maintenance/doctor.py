@@ -255,7 +255,8 @@ def _netem() -> Check:
     """Check for netem, for information only: many kernels lack it, so no fault depends on it."""
     problem = _in_namespace([Step(("tc", "qdisc", "add", "dev", "lo", "root", "netem", "delay", "1ms"))])
     use = "not needed: proxies delay, throttle, duplicate, reorder and corrupt traffic, and nft drops packets"
-    return Check("netem", problem is None, problem or f"available, but {use}", use, "no action is needed")
+    found = f"available, but {use}" if problem is None else problem.removeprefix("Error: ")
+    return Check("netem", problem is None, found, use, "no action is needed")
 
 
 def _memory() -> Check:

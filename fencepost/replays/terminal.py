@@ -107,7 +107,7 @@ def caveats(replay: Replay) -> Iterator[str]:
     if replay.evidence is not None and replay.clean < (needed := replay.evidence.runs_left(Risk.ONCE) or 0):
         yield f"so few runs may miss this bug; it needs --times {max(needed, replay.situations)}"
     if not reports.evidence(replay.outcomes[0].scenario, replay.bug).failures:
-        yield "this file has no recorded failure; it shows a fix only if it fails on the code that has the bug"
+        yield "this file records no failed replay; a pass shows a fix only if the file fails on the code with the bug"
     if replay.untried:
         yield f"{replay.untried_assignments}; without --times, each does"
     for limit in replay.known_limits:

@@ -26,14 +26,13 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
     if workload.steps is not None:
         load = f"{counted(len(workload.steps), 'step')}, lease {workload.lease_ms / 1000:g}s"
     system = "your service" if scenario.system == GENERIC else scenario.system
-    ends_with_its_steps = workload.steps is not None and scenario.time_limit_ns == story.time_limit_ns(scenario)
     lines = [
         ("seed", str(scenario.seed)),
         ("scenario", scenario.name),
         *([] if scenario.library is None else [("library", adapters.describe(scenario))]),
         ("system", f"{counted(scenario.nodes, 'node')} of {system}{mutant}, place: {scenario.place}"),
         ("workload", f"{workload.kind}: {size}, {load}"),
-        *([] if ends_with_its_steps else [("time limit", format_duration(scenario.time_limit_ns))]),
+        *([] if analysis.ends_with_its_steps(scenario) else [("time limit", format_duration(scenario.time_limit_ns))]),
         ("checks", ", ".join(scenario.checks)),
         *(("adjusted" if scenario.deployment else "shortened", change) for change in scenario.adjusted),
     ]

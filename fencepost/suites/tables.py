@@ -102,7 +102,7 @@ def runs_table(summary: Summary, entries: Sequence[Entry]) -> RenderableType:
         )
         for reason in summary.gaps
     ]
-    last = f"{summary.name}: {counts}; total run time {summary.seconds:.0f} s"
+    last = f"{summary.name}: {counts}; the runs' times add up to {summary.seconds:.0f} s"
     return Group(Text(), table, Text(), row("suite", last), *doubts)
 
 

@@ -71,10 +71,11 @@ def details(result: LockTestResult, *, verbose: bool = False, with_bugs: bool = 
         yield from wrapped("Coverage: ", coverage.sentence(result.coverage))
     if not result.failures and (chances := list(ChanceTable(result.chances).lines())):
         yield from ("", *chances, "")
-    if any(not part.tolerated and not part.promise for part in result.parts):
-        where = "--accepted" if result.search is None else "in a suite"
-        explain = in_store(["explain", "ID"], Path(result.folder).parent.parent)
-        yield indented(f"Next:   `{explain}`, or accept it with `{accepted.line('ID')}` ({where})")
+    if untolerated := [str(part.id) for part in result.parts if not part.tolerated and not part.promise]:
+        where = "--accepted FILE" if result.search is None else "in a suite"
+        explain = in_store(["explain", untolerated[0]], Path(result.folder).parent.parent)
+        yield indented(f"Next:   `{explain}`")
+        yield indented(f"Accept: `{accepted.line(untolerated[0])}` ({where})")
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
     yield from _verdict(result)
 

@@ -14,7 +14,7 @@ from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.scenario import Scenario, suite_file
+from fencepost.scenario import Scenario, story, suite_file
 
 logger = logging.getLogger(__name__)
 
@@ -23,6 +23,11 @@ def repro_command(scenario: Scenario, file: Path) -> str:
     """Return the command that replays a stored scenario `file` on the same code. The file does not name `--subject`."""
     subject = [] if scenario.subject is None else ["--subject", scenario.subject]
     return command_hints.command(["repro", str(file), *subject])
+
+
+def ends_with_its_steps(scenario: Scenario) -> bool:
+    """Return whether the time limit is only the bound that a story's steps imply, which its author never wrote."""
+    return scenario.workload.steps is not None and scenario.time_limit_ns == story.time_limit_ns(scenario)
 
 
 def replay_command(scenario: Scenario, folder: RunFolder) -> str:
@@ -39,7 +44,8 @@ def replay_command(scenario: Scenario, folder: RunFolder) -> str:
     if scenario.network is not None:
         arguments += ["--network", scenario.network]
     arguments += ["--seed", str(scenario.seed), "--nodes", str(scenario.nodes)]
-    arguments += ["--time-limit", f"{scenario.time_limit_ns / 1e9:g}s"]
+    if not ends_with_its_steps(scenario):
+        arguments += ["--time-limit", f"{scenario.time_limit_ns / 1e9:g}s"]
     return command_hints.command(arguments)
 
 
