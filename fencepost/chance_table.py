@@ -37,12 +37,10 @@ class ChanceTable:
     @property
     def notes(self) -> list[str]:
         counts = (count for fault in self._faults.values() for count in fault.guarantees.values())
-        blind = (
-            " Blind calls are further ones, whose wrong answer would have been exempt."
-            if any(count.blind for count in counts)
-            else ""
-        )
-        return [f"A chance is a call whose wrong answer would have been reported.{blind}", *self._gaps()]
+        legend = ["A chance is a call whose wrong answer would have been reported."]
+        if any(count.blind for count in counts):
+            legend.append("Blind calls are further ones, whose wrong answer would have been exempt.")
+        return [*legend, *self._gaps()]
 
     def lines(self) -> Iterator[str]:
         """Yield the table and its notes as text; nothing if it has no rows."""

@@ -58,7 +58,7 @@ def test_the_table_asks_for_a_next_holder_if_a_rival_met_only_the_killed_one():
     lines = acquire(1, 1) + release(2, 1, "info killed") + fault("client-kill", "client-1", 2, 3) + refusal(2.5)
     table = ChanceTable(check("mutual-exclusion", lines).chances)
     assert table.rows == [["client kills", "none"]]
-    assert ["next holder" in note for note in table.notes[1:]] == [True]
+    assert ["next holder" in note for note in table.notes if "rival" in note] == [True]
 
 
 def test_a_failover_and_a_full_crash_need_a_challenge_of_their_own():

@@ -68,7 +68,7 @@ def test_the_suggested_explain_names_a_store_that_is_not_the_default(tmp_path):
     for store, options in (("store", []), ("my runs", ["--store", "my runs"])):
         moved = structs.replace(result, folder=str(Path(store, "lock", "today")))
         (line,) = (line for line in terminal.details(moved) if line.startswith("Next:"))
-        assert shlex.split(line.split("`")[1])[1:] == ["explain", "ID", *options]
+        assert shlex.split(line.split("`")[1])[1:] == ["explain", result.failures[0].id, *options]
 
 
 def test_a_finding_s_page_has_its_place_then_its_replay_and_one_story(any_owner, tmp_path):

@@ -462,15 +462,12 @@ def test_a_demand_that_is_cut_off_keeps_what_it_has_shown(model, cut_off_s, code
 
 
 @pytest.mark.parametrize(
-    ("model", "periods", "code", "is_listed"),
-    first_quick(
-        [(KeepsLocksInMemory, 1, 0, True), (KeepsLocksInMemory, UNTIL_CRASH, 1, False), (Model, UNTIL_CRASH, 0, False)],
-        1,
-    ),
+    ("model", "periods", "code"),
+    first_quick([(KeepsLocksInMemory, 1, 0), (KeepsLocksInMemory, UNTIL_CRASH, 1), (Model, UNTIL_CRASH, 0)], 1),
 )
-def test_a_pass_says_if_the_nodes_never_crashed_together(model, periods, code, is_listed, tmp_path):
+def test_a_pass_says_if_the_nodes_never_crashed_together(model, periods, code, tmp_path):
     result, _ = fuzz(model, tmp_path / "store", periods)
-    assert (result["exit_code"], FULL_CRASH in result["not_tested"]) == (code, is_listed)
+    assert (result["exit_code"], FULL_CRASH in result["not_tested"]) == (code, periods < UNTIL_CRASH)
 
 
 @pytest.mark.slow
@@ -619,7 +616,7 @@ class NodeOnceSpins(Starves, NodeOnceMissesItsProbe):
 class OnceLosesLocksWhileStarved(Starves, Heartbeats):
     """Loses the first locks of the starved node's clients, once their leases may have ended. Earlier, it is proof."""
 
-    starved, tokens = "n3", frozenset()
+    starved, doomed = "n3", frozenset()
 
     @property
     def starved_s(self):
@@ -630,12 +627,12 @@ class OnceLosesLocksWhileStarved(Starves, Heartbeats):
             asyncio.get_running_loop().call_later(1.5, self.lose)
 
     def lose(self):
-        self.locks = {key: lock for key, lock in self.locks.items() if lock.token not in self.tokens}
+        self.locks = {key: lock for key, lock in self.locks.items() if lock.token not in self.doomed}
 
     async def acquire(self, node, client, key, *more, **terms):
         outcome = await super().acquire(node, client, key, *more, **terms)
         if (outcome.type, node, self.term) == ("ok", self.starved, 1):
-            self.tokens |= {outcome.value["token"]}
+            self.doomed |= {outcome.value["token"]}
         return outcome
 
 
