@@ -124,7 +124,8 @@ def first_violation(results: AnyResults, claim: str | None = None) -> tuple[str,
 def of_entry(entry: BugEntry, run: Recorded) -> Explanation:
     """Return the explanation of a run's entry. One that an earlier release stored gets its facts from the run."""
     if not entry.is_current:
-        entry = replace(run_entries.entry_of(run), sentence=entry.sentence)
+        current = run_entries.entry_of(run)  # without a wire log it has no diagram, but the stored entry may
+        entry = replace(current, sentence=entry.sentence, diagram=current.diagram or entry.diagram)
     steps = tuple(Step(*fact) for fact in entry.facts)
     both = phrases.overlap(run.finding, run.view)
     calls = (call for call in run.view.operations if call.index in entry.cited)
