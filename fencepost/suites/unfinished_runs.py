@@ -65,7 +65,8 @@ def recover(store: Path, findings: Path) -> Iterator[Unfinished]:
 
 def _left_by(killed: journal.Abandoned, store: Path) -> Iterator[StoredRun]:
     """Yield the runs that a suite began since the killed one did, and that no journal has."""
-    later = [path for path in sorted(store.glob("*/*/")) if path.name[: len(killed.stamp)] >= killed.stamp]
+    runs = sorted(store.glob("*/[0-9]*/"))  # a run is named after its time, unlike a finding's example
+    later = [path for path in runs if path.name[: len(killed.stamp)] >= killed.stamp]
     listed = journal.listed_runs(store) if later else set()
     # A journal lists the copies of a test's failures, which name the test.
     copies = (document(RunFolder(store.joinpath(*name)).results) for name in listed if name[-1] >= killed.stamp)
