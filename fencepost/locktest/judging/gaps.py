@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from checker.chance_counts import Count, of_exclusion
 from checker.chances import verdicts
@@ -13,10 +14,11 @@ from cluster.plurals import counted
 from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest.cases import baseline_cases
 from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.requirements import Absent, Late
 from fencepost.locktest.judging import confirmation, doubts
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.omissions import Omissions
-from fencepost.locktest.judging.run_log import RunLog
+from fencepost.locktest.judging.run_log import Run, RunLog
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import Aside, CaseResult, State
 
@@ -87,7 +89,7 @@ def gaps(
     yield from missing.values()
     if subject.spec.search is None:  # a search has deleted most of its periods
         yield from filter(None, [verdicts.incomplete(log.chances, subject.promises)])
-        yield from _skipped_selection(subject, cases, missing)
+        yield from _skipped_selection(subject, log, cases, missing)
     yield from _not_run(omissions, blocking=True)
     for case in (run.attempt.case for run in log.runs):
         if not case.waiver.proven:
@@ -95,14 +97,30 @@ def gaps(
 
 
 def _skipped_selection(
-    subject: LockUnderTest, cases: Sequence[CaseResult], missing: Mapping[str, str]
+    subject: LockUnderTest, log: RunLog, cases: Sequence[CaseResult], missing: Mapping[str, str]
 ) -> Iterator[str]:
-    """Yield a reason if cases that the user has asked for by name were skipped, and no untested row says so."""
-    selected = (case for case in cases if subject.spec.only and subject.spec.selects(case.name))
-    skipped = [case for case in selected if case.state is State.NOT_EXERCISED and case.fault not in missing]
+    """Yield a reason if cases that the user has asked for by name were skipped, and no untested row says so.
+
+    A pattern such as `release` also matches cases that this lock cannot have. They count only if no other one ran.
+    """
+    skipped: dict[str, CaseResult] = {}
+    for pattern in subject.spec.only:
+        selects = replace(subject.spec, only=(pattern,)).selects
+        selected = [case for case in cases if selects(case.name)]
+        missed = [case for case in selected if case.state is State.NOT_EXERCISED]
+        if len(missed) < len(selected):
+            missed = [case for case in missed if not _is_impossible(log.of(case.name))]
+        skipped |= {case.name: case for case in missed if case.fault not in missing}
     if skipped:
-        others = f" (and {len(skipped) - 1} more)" if skipped[1:] else ""
-        yield f"the selected case {skipped[0].name} was skipped{others}: {skipped[0].reason}"
+        first, *more = skipped.values()
+        others = f" (and {len(more)} more)" if more else ""
+        yield f"the selected case {first.name} was skipped{others}: {first.reason}"
+
+
+def _is_impossible(runs: Sequence[Run]) -> bool:
+    """Return whether a case was skipped because of the lock's nature, and not because its runs missed their moment."""
+    reasons = [run.attempt.unmet for run in runs]
+    return bool(reasons) and all(isinstance(one, Absent) and not isinstance(one, Late) for one in reasons)
 
 
 def _why_nothing_ran(

@@ -224,6 +224,19 @@ def test_a_selected_case_that_missed_its_fault_is_no_pass(inapplicable):
     assert done.problems[0].startswith("the selected case") is inapplicable
 
 
+@pytest.mark.parametrize(
+    ("unmet", "pattern", "code"),
+    [
+        (Absent("it never times out"), "release.DEL.drop-re", 0),
+        (Absent("it never times out"), "release.DEL.drop-reply", 3),
+        ("it missed its moment", "release.DEL.drop-re", 3),
+    ],
+)
+def test_a_case_that_the_lock_cannot_have_spoils_only_a_pattern_without_other_cases(unmet, pattern, code):
+    done = on_redis({"release.DEL.drop-reply": Story(unmet=unmet)}, (pattern, "acquire.SET.drop-reply"))
+    assert (done.exit_code, "1 case skipped" in done.summary) == (code, True)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("holder", "code"), [(0, 0), (1, 1)])
 @pytest.mark.parametrize(
