@@ -92,13 +92,13 @@ def test_a_full_disk_starts_no_further_run(tmp_path, monkeypatch):
 def search(tmp_path, monkeypatch):
     """Runs a suite that searches a model; returns its exit code and the states of its findings."""
     file = Path(adapter()).with_name("search.yaml")
-    test = {"search": {"periods": 2, "keep_going": True}}
-    file.write_text(json.dumps({"library": "lock.py", "seed": 1, "test": test}))
     monkeypatch.setattr(terminal, "LIVE_INTERVAL_S", 0.001)
     monkeypatch.setattr(BugStories, "wanted", lambda *_: [])
     monkeypatch.setattr(run_or_test, "replay", mock.Mock(side_effect=UserError("a model has no containers")))
 
-    def run(model, store, *options):
+    def run(model, store, *options, periods=2):
+        test = {"search": {"periods": periods, "keep_going": True}}
+        file.write_text(json.dumps({"library": "lock.py", "seed": 1, "test": test}))
         monkeypatch.setattr(Sighting, "build", model.__name__)
         summary = tmp_path / "summary.json"
         done, _ = models.run(model, "suite", file, "--fail-on", "new", "--store", store, "--summary", summary, *options)
@@ -173,8 +173,8 @@ class RepeatsTokensAndForgetsLocks(models.ElectionRepeatsTokens, models.KeepsLoc
     ("model", "first"), [(models.KeepsLocksInMemory, "not seen"), (RepeatsTokensAndForgetsLocks, "ongoing")]
 )
 def test_an_open_bug_hides_no_other_in_a_search(model, first, search, tmp_path):
-    assert search(models.ElectionRepeatsTokens, tmp_path / "store") == (1, ["new"])
-    assert search(model, tmp_path / "store") == (1, ["new", first])
+    assert search(models.ElectionRepeatsTokens, tmp_path / "store", periods=models.UNTIL_CRASH) == (1, ["new"])
+    assert search(model, tmp_path / "store", periods=models.UNTIL_CRASH) == (1, ["new", first])
 
 
 @pytest.mark.parametrize("parent", ["", "load/2020-01-01T00-00-00Z"])

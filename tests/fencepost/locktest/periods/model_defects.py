@@ -9,6 +9,9 @@ from tests.fencepost.fuzzing import constructed_search
 from tests.fencepost.locktest.periods.model_cluster import Model, workers
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 
+#: The periods up to the first in which all nodes crash, if the period with expiries needs its second try.
+UNTIL_CRASH = 5
+
 
 class KeepsLocksInMemory(Model):
     def healed(self, fault):

@@ -19,7 +19,7 @@ from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 from tests.fencepost import typed
 from tests.fencepost.locktest.periods.model_cluster import CALL_S, ERROR, HARMLESS, NODES, Model
-from tests.fencepost.locktest.periods.model_defects import ElectionRepeatsTokens, KeepsLocksInMemory, run
+from tests.fencepost.locktest.periods.model_defects import UNTIL_CRASH, ElectionRepeatsTokens, KeepsLocksInMemory, run
 from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.second_opinion import HANG, NOT_BACK, OUTAGE, OVERLAP, TOKEN
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
@@ -360,8 +360,6 @@ class ExpiresFiveTimesLate(Model):
         return super().expiry_s(5 * lease_s)
 
 
-#: The periods up to the first in which all nodes crash, if the period with expiries needs its second try.
-UNTIL_CRASH = 5
 #: A cluster, the periods that it gets, the claims that it violates, and what the second opinion notices.
 TABLE = [
     (Model, 2, set(), set()),
