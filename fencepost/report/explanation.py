@@ -14,7 +14,7 @@ from checker.verdict import Finding, Verdict
 from fencepost.diagnosis import first_violations
 from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.facts import call_words
-from fencepost.report import descriptions, node_logs, phrases, run_entries
+from fencepost.report import descriptions, node_logs, phrases, request_diagram, run_entries
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.descriptions import Recorded
 from fencepost.report.leaders import leaders
@@ -124,8 +124,7 @@ def first_violation(results: AnyResults, claim: str | None = None) -> tuple[str,
 def of_entry(entry: BugEntry, run: Recorded) -> Explanation:
     """Return the explanation of a run's entry. One that an earlier release stored gets its facts from the run."""
     if not entry.is_current:
-        current = run_entries.entry_of(run)  # without a wire log it has no diagram, but the stored entry may
-        entry = replace(current, sentence=entry.sentence, diagram=current.diagram or entry.diagram)
+        entry = replace(run_entries.entry_of(run), sentence=entry.sentence)
     steps = tuple(Step(*fact) for fact in entry.facts)
     both = phrases.overlap(run.finding, run.view)
     calls = (call for call in run.view.operations if call.index in entry.cited)
@@ -142,7 +141,7 @@ def of_entry(entry: BugEntry, run: Recorded) -> Explanation:
         both,
         phrases.meaning(run.finding),
         list(entry.cited),
-        entry.diagram,
+        entry.diagram or request_diagram.of_calls(run.finding, run.view),  # released output has one for a cluster too
         has_cause=bool(entry.cause or entry.where),
         logs=() if run.folder is None else node_logs.by_source(run.folder, descriptions.logged(entry, run)),
     )

@@ -143,7 +143,16 @@ def diagram(
     finding: Finding, view: HistoryView, wire: Sequence[Record], culprit: Record | None = None
 ) -> Diagram | None:
     """Return the diagram around a finding, or None without calls or requests. `culprit` is the request at fault."""
-    if not finding.operations or not wire:
+    return _diagram(finding, view, wire, culprit) if wire else None
+
+
+def of_calls(finding: Finding, view: HistoryView) -> Diagram | None:
+    """Return the diagram of a run whose requests were not recorded."""
+    return _diagram(finding, view, (), None)
+
+
+def _diagram(finding: Finding, view: HistoryView, wire: Sequence[Record], culprit: Record | None) -> Diagram | None:
+    if not finding.operations:
         return None
     seen, key = _Recording(view, wire), finding.key
     indexes = {one.index for one in finding.operations}  # a finding about tokens may span keys, and then has none
