@@ -12,7 +12,7 @@ from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident
 
 DOCS = "mistakes#a-lease-on-the-wall-clock"
-ONLY_FAULT = "the lease followed a node's wall clock, whose shift was the nodes' only fault"
+ONLY_FAULT = "the lease followed a node's wall clock, whose shift was the nodes' only fault until then"
 FIX = "measure leases on a monotonic clock, or declare the promise clock: wall"
 
 

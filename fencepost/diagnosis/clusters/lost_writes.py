@@ -61,7 +61,7 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
     if node and successor and was_being_cut:
         confirmed = f"{cluster.named(node)} confirmed the {_noun(write)}"
         cause = f"{confirmed} while it was being cut off, and the new leader answered without it"
-    elif not _is_only_explanation(incident, fault):
+    elif (was_being_cut and not successor) or not _is_only_explanation(incident, fault):  # it may follow the cut
         when = wording.when(incident.faults, cluster) + _took_over(successor, cluster)
         return replace(lost(incident, write), when=when)
     when = _moment(fault, write, node, cluster) + _took_over(successor, cluster)

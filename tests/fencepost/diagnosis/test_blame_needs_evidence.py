@@ -19,7 +19,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from tests.fencepost.diagnosis import fact_check
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
-from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing, finding_of
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing, diagnosis_of, finding_of
 
 S = 10**9
 PACKAGE, SERVER_2 = (
@@ -159,3 +159,9 @@ def test_a_hung_call_has_its_stack_and_no_line_is_blamed(folder):
     assert ("driver/io.py:9" in entry.text(), entry.at_fault) == (True, "")
     with pytest.raises(AssertionError):
         check(replace(entry, more=[(row, text.replace(":9", ":8")) for row, text in entry.more]))
+
+
+@pytest.mark.parametrize(("granted_s", "has_cause"), [(1.99, True), (2.008, False)])
+def test_a_write_that_began_during_a_cut_was_not_confirmed_before_it(granted_s, has_cause):
+    run = history(grant(granted_s, 1), fault("partition", "n1", 2), grant(5, 2))
+    assert bool(diagnosis_of(finding_of(run, "mutual-exclusion", PINNED), run, PINNED).cause) == has_cause

@@ -295,7 +295,7 @@ CLAUSES = {
     "the only fault was a shift of the clock of {nodes}": lambda run, nodes: (
         _hit(run, nodes, "client-clock") == run.earlier_faults != []
     ),
-    "the lease followed a node's wall clock, whose shift was the nodes' only fault": _only_clocks,
+    "the lease followed a node's wall clock, whose shift was the nodes' only fault until then": _only_clocks,
     "the (?:lock|token counter) did not survive the restart of all nodes": lambda run: (
         sum(bool(_restarts(run, node)) for node in run.names) == run.size
     ),
