@@ -273,7 +273,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
             extent=essentials.extent(history.events, results),
         )
         timed_log.limit(folder, history, results)
-        progress.enter("drawing")
+        progress.enter("reporting")
         try:
             with _best_effort("issue.md could not be written"):
                 adapter = source_line_rerun.scripted_adapter(scenario)

@@ -29,7 +29,7 @@ class FileCoverage(msgspec.Struct, frozen=True):
 def sentence(files: list[FileCoverage]) -> str:
     lines = sum(file.lines for file in files)
     ran = sum(file.ran for file in files)
-    text = f"{ran} of {counted(lines, 'line')} of the lock ran ({100 * ran // lines}%)"
+    text = f"{ran} of {counted(lines, 'line')} of the client's code ran ({100 * ran // lines}%)"
     if uncalled := sum(len(gap.missed) for file in files for gap in file.gaps if not gap.called):
         return f"{text}; uncalled functions have {uncalled} of the rest"
     return text

@@ -34,9 +34,10 @@ def replay_command(scenario: Scenario, folder: RunFolder) -> str:
     """Return the command that repeats the run with the same overrides.
 
     A scenario without a file of its own, such as one that a suite derives, is repeated from the run directory's copy.
-    So is one with a `--subject`, an option that `run` lacks.
+    So is one with a `--subject`, an option that `run` lacks, or with variables for Compose, which only the copy has.
     """
-    if scenario.path is None or suite_file.is_suite(scenario.path) or scenario.subject is not None:
+    has_more = scenario.subject is not None or (scenario.deployment is not None and scenario.deployment.variables)
+    if scenario.path is None or suite_file.is_suite(scenario.path) or has_more:
         return repro_command(scenario, folder.scenario)
     arguments = ["run", str(scenario.path), "--place", scenario.place]
     if scenario.hosts is not None:

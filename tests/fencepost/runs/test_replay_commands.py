@@ -3,6 +3,7 @@
 import io
 import shlex
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from rich.console import Console
@@ -30,3 +31,10 @@ def test_the_commands_that_repeat_a_run_keep_its_subject(scenario, tmp_path):
     for command in (again, analysis.replay_command(scenario, folder)):
         words = shlex.split(command)
         assert (words[-4], words[-2:]) == ("repro", ["--subject", "locks:fixed"])
+
+
+def test_the_command_that_repeats_a_run_keeps_the_variables_of_its_compose_file(scenario, tmp_path):
+    folder = RunFolder(tmp_path)
+    for variables, expected in (((), scenario.path), ((("CLOCK", "wall"),), folder.scenario)):
+        command = analysis.replay_command(replace(scenario, deployment=SimpleNamespace(variables=variables)), folder)
+        assert shlex.split(command)[2] == str(expected)
