@@ -61,7 +61,7 @@ def pull_if_missing(
     client: docker.DockerClient, reference: str, say: Callable[[str], object], platform: str | None = None
 ) -> None:
     """Pull an image unless it is there, and for the `platform`, such as linux/amd64. Raises PlaceError."""
-    if has_image(client, reference) and (platform is None or _is_for(client, reference, platform)):
+    if has_image(client, reference) and (platform is None or is_for(client, reference, platform)):
         return
     wanted = reference if platform is None else f"{reference} for {platform}"
     say(f"pulling {wanted}")
@@ -73,7 +73,7 @@ def pull_if_missing(
         ) from problem
 
 
-def _is_for(client: docker.DockerClient, reference: str, platform: str) -> bool:
+def is_for(client: docker.DockerClient, reference: str, platform: str) -> bool:
     system, *architecture = platform.split("/")
     with explained(f"the image {reference} could not be inspected"):
         found = client.images.get(reference).attrs

@@ -107,6 +107,11 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
             service = {"image": image, "build": builds[image], **platform}
             document = {"services": {"image": service}, "secrets": project.get("secrets", {})}
             compose_cli.run(["-p", "fencepost", "-f", "-", "build"], document, os.environ | _NO_ATTESTATIONS)
+            if platform and not node_image.is_for(client, image, platform["platform"]):
+                raise PlaceError(
+                    f"the image of {names[image]} was not built for {platform['platform']}: Compose 5 ignores"
+                    " `platform` without Docker's plugin buildx. Install that, or remove `platform`"
+                )
 
 
 def _require(client: docker.DockerClient, image: str, tag: str) -> None:

@@ -113,7 +113,7 @@ def test_an_audit_names_an_image_by_its_id_and_by_its_registry_digest():
 @pytest.mark.slow
 @pytest.mark.containers
 @pytest.mark.usefixtures("compose")
-def test_an_image_is_built_for_the_platform_of_its_service(tmp_path):
+def test_an_image_is_built_for_the_platform_of_its_service_or_refused(tmp_path, request):
     services = ""
     for name in ("amd64", "arm64"):  # the legacy builder's cache ignores the platform, so each has its own file
         (tmp_path / name).write_text(f"FROM scratch\nCOPY {name} /{uuid.uuid4().hex}\n")
@@ -121,8 +121,15 @@ def test_an_image_is_built_for_the_platform_of_its_service(tmp_path):
     loaded = load(tmp_path, f"services:\n{services}")
     built = {name: images.reference(service) for name, service in loaded["services"].items()}
     try:
-        images.ensure(compose_engine(), loaded, print)
-        assert [compose_engine().images.get(image).attrs["Architecture"] for image in built.values()] == list(built)
+        try:
+            images.ensure(compose_engine(), loaded, print)
+            was_refused = False
+        except PlaceError:  # Compose 5 cannot without buildx
+            was_refused = True
+        found = [compose_engine().images.list(image) for image in built.values()]
+        is_right = [one.attrs["Architecture"] for listed in found for one in listed] == list(built)
+        assert is_right != was_refused
+        assert is_right or request.node.callspec.params["compose"] == "current"
     finally:
         for image in set(built.values()):
             if compose_engine().images.list(image):
