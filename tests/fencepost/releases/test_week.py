@@ -129,7 +129,7 @@ def test_a_week_has_two_findings(tmp_path, monkeypatch):
     first, second = states
     pages = served_pages()
     assert f"/findings/{second}" in pages
-    (report,) = re.findall(r"^Report: store(\S+)", output, re.MULTILINE)
+    (report,) = re.findall(r"^ +Report: store(\S+)", output, re.MULTILINE)  # the bug's, not the suite's
     files = (tmp_path / "summary.md", repository / "results.xml", repository / f"store/findings/{first}/issue.md")
     (entry,) = (finding["entry"] for finding in findings if finding["id"] == first)
     assert re.match(r"latch.py:\d+ in (release|call) sent DEL", entry["where"][0])
