@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import pairwise
 from pathlib import Path
 
 import checker
@@ -18,6 +19,7 @@ from cluster.plurals import counted
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
 from fencepost.findings.lock_tests import FailureRecord
+from fencepost.locktest.results import result
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import repro_file
 from fencepost.runs.results.outcome import Outcome, Status
@@ -71,7 +73,9 @@ def _left_by(killed: journal.Abandoned, store: Path) -> Iterator[StoredRun]:
     # A journal lists the copies of a test's failures, which name the test.
     copies = (document(RunFolder(store.joinpath(*name)).results) for name in listed if name[-1] >= killed.stamp)
     tests = [copy.get("run", {}).get(FailureRecord.KEY, {}).get("test", "") for copy in copies]
+    unnamed = [test for test, copy in pairwise(later) if copy.parts[-2:] in listed and _is_early_copy(copy, test)]
     listed.update(Path(test).parts for test in tests)
+    listed.update(test.parts[-2:] for test in unnamed)
     for path in later:
         run = StoredRun(RunFolder(path))
         if (
@@ -84,6 +88,12 @@ def _left_by(killed: journal.Abandoned, store: Path) -> Iterator[StoredRun]:
             # A replay's bug has its finding already.
             if run.state is not RunState.RUNNING and run.scenario.reproduces is None:
                 yield run
+
+
+def _is_early_copy(copy: Path, test: Path) -> bool:
+    """Return whether a run is the copy of the previous one's failure, from a release whose copies named no test."""
+    is_pair = copy.parent == test.parent and (test / result.FILE).exists() and not (copy / result.FILE).exists()
+    return is_pair and FailureRecord.KEY not in document(RunFolder(copy).results).get("run", {})
 
 
 def _entry(run: StoredRun) -> Entry | None:
