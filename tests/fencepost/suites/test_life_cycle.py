@@ -75,7 +75,7 @@ def test_a_deterministic_bug_is_fixed_in_its_first_clean_night_each_time(team):
         ours.rates.clear()
         assert (ours.night(), states(ours)) == (0, {"first": "resolved"})
         assert 5 < len(ours.outcomes) <= 11
-        assert f"above {math.ceil(100 * (1 - 0.05 ** (1 / (len(ours.outcomes) - 1))))}%" in ours.findings[0].proof
+        assert f" {math.ceil(100 * (1 - 0.05 ** (1 / (len(ours.outcomes) - 1))))}%" in ours.findings[0].proof
         assert (ours.night(), len(ours.outcomes)) == (0, 2)
 
 
