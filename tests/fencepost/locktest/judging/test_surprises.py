@@ -124,7 +124,8 @@ def test_an_outage_of_a_step_in_two_cases_is_a_finding_that_passes_the_check_of_
     done = results.read(test)
     done.reruns.clear()  # they were not recorded
     done.cases[:] = [case for case in done.cases if case.name in steps]
-    assert verification._recheck_test(RunFolder(test), done, "test", checked) is Status.VIOLATION
+    status = verification._recheck_test(RunFolder(test), done, "test", lambda run, _: run.judge(), checked)
+    assert status is Status.VIOLATION
     assert not checked.problems
 
 
