@@ -121,7 +121,10 @@ def test_a_hang_becomes_a_finding_and_passes_the_check_of_an_audit(tmp_path):
     assert ("release hung" in finding.shown.sentence, bool(finding.steps)) == (True, True)
 
     test, checked = whole_folder(run), SimpleNamespace(problems=[], facts=[])
-    assert verification._recheck_test(RunFolder(test), results.read(test), "test", checked) is Status.VIOLATION
+    status = verification._recheck_test(
+        RunFolder(test), results.read(test), "test", lambda run, _: run.judge(), checked
+    )
+    assert status is Status.VIOLATION
     assert not checked.problems
 
 
