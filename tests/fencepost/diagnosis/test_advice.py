@@ -51,7 +51,7 @@ def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
     test = replayed("pysyncobj", tmp_path, only=("cluster.power-one",))
     outages = [failure for failure in (*test.failures, *test.unconfirmed) if failure.claim == "available"]
     assert {outage.shown_claim for outage in outages} == {"recovery"}
-    # lock2 never serves again, although the other nodes do, so no longer recovery time can be declared.
+    # lock2 never serves again, although the other nodes do, so declaring a slower recovery would not help.
     assert not any(outage.hint for outage in outages)
     assert all("503" in str(entry_of(outage, tmp_path).steps) for outage in outages)
 
