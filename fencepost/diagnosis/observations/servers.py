@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from checker.claims import availability, recovery
+from checker.claims import availability, lost_lock, recovery
 from checker.error_reasons import HELD, Reason
 from checker.faults.clock_shifts import declared_shifts
 from checker.faults.traits import Effect, traits
 from checker.history import OPEN, Operation
-from checker.operations import refused
+from checker.operations import confirms_hold, refused
 from checker.promises import Promises
 from checker.service.outages import MINORITY_OUTAGE
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
 from fencepost.diagnosis.blame import Blame, end_of, start_of
+from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.observations.observation import Observation
 from nemesis.kinds import KILL, POWER_CUT, STOP
 
@@ -24,7 +25,21 @@ def observe(blame: Blame) -> Observation | None:
         holder, rival = blame.overlap
         during = [fault for fault in blame.server_faults if holder.index < (fault.end or OPEN)]
         return Observation(hint=_hint(blame, holder, rival, during))
+    if blame.finding.claim == lost_lock.CLAIM:
+        return Observation(hint=_unfounded_check(blame, blame.cited[-1]))
     return Observation(shown_as=recovery.CLAIM if _is_outage(blame, blame.cited[-1]) else None)
+
+
+def _unfounded_check(blame: Blame, check: Operation) -> str:
+    """Return the hint for a check that said "held" in a minority. The run does not show who made that answer up."""
+    cluster = Cluster.at(blame.finding, blame.history, blame.promises)
+    node = cluster.contact(check)
+    if not confirms_hold(check) or node is None or not cluster.lacks_majority(node, cluster.throughout(check)):
+        return ""
+    return (
+        f"{cluster.named(node)} was cut off, so neither it nor its client could know who held the lock: let the check"
+        " ask a majority, and not one node or the client's memory"
+    )
 
 
 def _is_outage(blame: Blame, last: Operation) -> bool:

@@ -9,7 +9,7 @@ from msgspec import structs
 import checker
 from checker import History, Options, Promises
 from fencepost import vocabulary
-from fencepost.diagnosis import culprit, facts, mistakes, source_lines
+from fencepost.diagnosis import culprit, facts, mistakes, observations, source_lines
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.clusters import diagnose, wording
 from fencepost.diagnosis.clusters.cluster import Cluster
@@ -31,6 +31,22 @@ EXCLUSION = "mutual-exclusion"
 def diagnosed(*parts):
     run = history(leader(0, "n1"), *parts)
     return diagnosis_of(finding_of(run, EXCLUSION, PINNED), run, PINNED)
+
+
+@pytest.mark.parametrize(
+    ("faults", "connects_to", "is_hinted"),
+    [
+        (fault("partition", "n1", 2, 20), "assigned", True),
+        (fault("partition", "n1", 2, 20), "any", False),
+        (fault("partition", "n1", 2, 8), "assigned", False),
+        (fault("partition", "n3", 2, 20), "assigned", False),
+    ],
+    ids=["cut off", "any node", "healed", "in the majority"],
+)
+def test_a_wrong_check_is_told_to_ask_a_majority_only_if_its_node_had_none(faults, connects_to, is_hinted):
+    run = history(leader(0, "n1"), grant(1, 1), faults, grant(9, 2), call(10, 1, "lost", "fail held"))
+    blame = Blame(citing("told", *run.operations), run, (), 4, promises=Promises(connects_to=connects_to))
+    assert bool(observations.observe(blame).hint) == is_hinted
 
 
 def test_a_long_hold_is_folded_and_keeps_its_renewals():
