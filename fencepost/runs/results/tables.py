@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from rich.console import Group, RenderableType
@@ -10,6 +11,7 @@ from rich.table import Table
 from rich.text import Text
 
 from checker import judged_summary
+from checker.claims import asserted
 from checker.verdict import Results, Verdict
 from fencepost.console import verdicts
 from fencepost.exits import Exit
@@ -56,7 +58,7 @@ def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
     if outcome.folder.report.exists():
         parts.append(row("report", str(outcome.folder.report)))
     if outcome.folder.repro.exists() and (verbose or outcome.exit is not Exit.VALID):
-        parts.append(row("again", analysis.repro_command(outcome.scenario, outcome.folder.repro)))
+        parts.append(row("replay", analysis.repro_command(outcome.scenario, outcome.folder.repro)))
     if (files := code_copy.left_out(outcome.folder, "others")) is not None:
         parts.append(row("not stored", files))
     if outcome.failure is not None:
@@ -91,11 +93,18 @@ def _shows_planted_bug(outcome: Outcome) -> bool:
     return bool(outcome.scenario.mutant) and any(entry.is_diagnosed for entry in bug_entry.read(outcome.folder.path))
 
 
+def _without_covered_steps(results: Results, entries: Sequence[bug_entry.BugEntry]) -> Results:
+    """Return the results without a failed `expect` that is only the story's view of another violation."""
+    if not any(asserted.CLAIM in entry.covers for entry in entries):
+        return results
+    return replace(results, claims={name: one for name, one in results.claims.items() if name != asserted.CLAIM})
+
+
 def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[str]:
     """Yield the bugs and what else failed. Only with `verbose` do the checks that passed get a table."""
     entries = [entry for entry in bug_entry.read(outcome.folder.path) if entry.is_diagnosed or entry.steps]
     if _has_headline(outcome, results, verbose=verbose):
-        yield from (verdicts.summary_line(results), "")
+        yield from (verdicts.summary_line(_without_covered_steps(results, entries)), "")
     for entry in entries:
         yield from (*entry.lines(verbose=verbose), "")
     if verbose:
@@ -103,9 +112,11 @@ def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[s
         return
     results = essentials.of(results)
     if entries:
-        covered = {claim for entry in entries for claim in (entry.claim, *entry.covers)}
-        explained = results.violated if _shows_planted_bug(outcome) else covered
-        yield from verdicts.brief_lines(results, explained)
+        explained = {claim for entry in entries for claim in (entry.claim, *entry.covers)}
+        effects = [claim for claim in results.violated if claim not in explained and _shows_planted_bug(outcome)]
+        if effects:
+            yield verdicts.row("effects", f"the same bug also failed {', '.join(effects)}; -v shows how")
+        yield from verdicts.brief_lines(results, {*explained, *effects})
     else:
         yield from verdicts.problem_lines(results, outcome.scenario.coverage)
     if outcome.exit is Exit.VALID or results.nothing_judged:

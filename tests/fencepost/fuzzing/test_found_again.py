@@ -26,7 +26,7 @@ workload: {kind: mutex, clients: 4, keys: 1, rate: 50/s, lease: 2s, hold: 50ms..
 
 def commands(told: str) -> list[list[str]]:
     """Their words without the program's name."""
-    lines = [line for line in told.splitlines() if line.startswith("again ")]
+    lines = [line for line in told.splitlines() if line.startswith(("again ", "replay "))]
     return [shlex.split(line)[2:] for line in lines]
 
 

@@ -10,6 +10,8 @@ from checker import run_warnings
 from checker.claims import unexpected_exceptions
 from checker.history import Event, History
 from checker.verdict import ClaimResult, Finding, Results, Verdict
+from fencepost.report import bug_entry
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results import essentials, tables
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites.summary import Summary
@@ -49,6 +51,14 @@ def test_a_pass_under_load_leaves_what_its_faults_explain_to_verbose():
 def test_the_most_frequent_exception_shows_unless_it_is_known_to_be_harmless(claims):
     (warning,) = essentials.of(ended(claims).results).warnings
     assert warning.startswith(EXCEPTIONS[0])
+
+
+@pytest.mark.parametrize("covers", [(), ("asserted",)])
+def test_a_step_that_failed_by_a_violation_is_not_counted_as_another(covers, tmp_path):
+    failed = ClaimResult(Verdict.INVALID)
+    bug_entry.write(tmp_path, [bug_entry.BugEntry("told", "Unnoticed loss", hint="ask a majority", covers=covers)])
+    summary = shown(ended({"told": failed, "asserted": failed}, folder=RunFolder(tmp_path))).splitlines()[0]
+    assert ("unsafe" in summary, "1 more" in summary) == (True, not covers)
 
 
 def test_each_kind_of_warning_shows_once():
