@@ -35,15 +35,23 @@ class Progress:
     """A run's state, derived from its events.
 
     `clock` returns seconds; pass None in simulated time to use the time of the last event. `limit_s` is the scenario's
-    time limit.
+    time limit. A run that `ends_early` is not meant to reach it, so the text omits it.
     """
 
-    def __init__(self, title: str, limit_s: float, clock: Callable[[], float] | None = time.monotonic) -> None:
+    def __init__(
+        self,
+        title: str,
+        limit_s: float,
+        clock: Callable[[], float] | None = time.monotonic,
+        *,
+        ends_early: bool = False,
+    ) -> None:
         self.phase = "starting"
         self.counts = dict.fromkeys(OUTCOMES, 0)
         self._timeline = TimelineBuilder()
         self._title = title
         self._limit_s = limit_s
+        self._ends_early = ends_early
         self._last_event_s = 0.0
         self._clock = clock or (lambda: self._last_event_s)
         self._began = self._clock()
@@ -99,7 +107,7 @@ class Progress:
         )
 
     def _elapsed_text(self) -> str:
-        limit = f" of {self._limit_s:g} s" if self.phase == "main" else " s"
+        limit = f" of {self._limit_s:g} s" if self.phase == "main" and not self._ends_early else " s"
         return f"{self.elapsed_s:.1f}{limit}"
 
     def _leader_text(self) -> str:

@@ -236,7 +236,8 @@ def _is_simulated(scenario: Scenario) -> bool:
 
 def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> Outcome:
     clock = None if _is_simulated(scenario) else time.monotonic
-    progress = Progress(scenario.name, scenario.time_limit_ns / 1e9, clock)
+    ends_early = analysis.ends_with_its_steps(scenario)
+    progress = Progress(scenario.name, scenario.time_limit_ns / 1e9, clock, ends_early=ends_early)
     with shown(progress, console), contextlib.ExitStack() as analysing:
         with watchdog(time_budgets.budget_s(scenario), folder.log):
             end = _drive(scenario, folder, progress, how)

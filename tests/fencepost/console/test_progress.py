@@ -72,6 +72,12 @@ def test_time_starts_anew_with_the_main_phase() -> None:
     assert progress.line().startswith("2.0 of 20 s · main")
 
 
+def test_a_story_shows_no_time_limit_that_its_author_never_wrote() -> None:
+    progress = Progress("story", 193.0, Clock(), ends_early=True)
+    progress.enter("main")
+    assert "193" not in progress.line()
+
+
 @pytest.mark.parametrize("width", [30, 120])
 def test_it_can_be_drawn_at_every_moment_of_a_run(width: int) -> None:
     clock = Clock()
