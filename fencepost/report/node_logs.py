@@ -47,6 +47,8 @@ _STACK_DUMP = b"(most recent call first):"
 _THREAD, _TRACEBACK = b"Exception in thread ", b"Traceback (most recent call last):"
 #: The frames of Java, Node.js, .NET and Ruby, which follow their exception, and those of a dump.
 _STACK_FRAME = re.compile(rb'\s+(at |from \S+:\d|\.\.\. \d+ more|File ")|Caused by: ')
+#: The frames in which Fencepost calls an adapter. The run may be from another installation.
+_OWN_FRAME = re.compile(rb'\s+File ".*/cluster/libraries/(runtime/|client_main)')
 _PYTHON_FRAME = re.compile(r'File "(.+)", line (\d+),? in (.+)')
 
 
@@ -182,7 +184,8 @@ def _read_kinds(source: str, file: Path, period: range, kinds: defaultdict[str, 
         firsts.setdefault(key, (time, text, frames))
         counts[key] += 1
     for key, (time, text, frames) in firsts.items():
-        entry = Entry(time, _readable(text), tuple(map(_frame, frames)), counts[key])
+        trace = tuple(_frame(frame) for frame in frames if not _OWN_FRAME.match(frame))
+        entry = Entry(time, _readable(text), trace, counts[key])
         if entry.text.startswith(log_limits.NOTICE):
             continue
         kind = kinds[log_lines.kind(entry.text)]

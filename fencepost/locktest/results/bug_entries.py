@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+from collections import defaultdict
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
@@ -42,7 +44,7 @@ def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) 
     if run is not None and (clients := run.cluster.timeline.clients):
         found = replace(found, blame=Blame(run.finding, run.cluster.history, run.wire, clients))
     entry = describe(failure.violated, found, run, drawn=drawn)
-    rows = [*failure.rows, *(("Also", _also(failure, other)) for other in failure.also)]
+    rows = [*failure.rows, *_also((other, _occasion(failure, other)) for other in failure.also)]
     if failure.folder is None:
         rows += bug_entry.labelled("Calls", [call.describe() for call in failure.calls])
     return replace(entry, id=failure.id or "", more=(*rows, *entry.more))
@@ -53,10 +55,18 @@ def when(failure: Failure) -> str:
     return (failure.diagnosis and failure.diagnosis.when) or plain(failure.title)
 
 
-def _also(bug: Failure, other: Failure) -> str:
+def _also(others: Iterable[tuple[Failure, str]]) -> list[tuple[str, str]]:
+    """Return the rows of a bug's other failures, given the end of each row. Those that read alike share one."""
+    ids: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+    for other, ending in others:
+        ids[other.kind, ending].append(str(other.id))
+    return [("Also", f"{kind} ({', '.join(alike)}){ending}") for (kind, ending), alike in ids.items()]
+
+
+def _occasion(bug: Failure, other: Failure) -> str:
     if _ends_sessions(bug):  # the case's fault only took time
-        return f"{other.kind} ({other.id}), in another case"
-    return f"{other.kind} ({other.id}): {when(other)}"
+        return ", in another case"
+    return f": {when(other)}"
 
 
 def _ends_sessions(bug: Failure) -> bool:
@@ -86,10 +96,7 @@ def listed(result: LockTestResult, *, drawn: bool = False) -> list[tuple[BugEntr
     for failure in result.failures:
         symptoms = [other for other in separate if _is_aftermath(failure, other)]
         separate = [other for other in separate if other not in symptoms]
-        rows = (
-            ("Also", f"{other.kind} ({other.id}), seen once" + " in the same run" * (other.folder == failure.folder))
-            for other in symptoms
-        )
+        rows = _also((one, ", seen once" + " in the same run" * (one.folder == failure.folder)) for one in symptoms)
         entries.append((shown(failure, result, drawn=drawn).shown_with(*rows), failure))
     return entries + [(shown(failure, result, drawn=drawn), failure) for failure in separate]
 

@@ -1,6 +1,7 @@
 """An entry names a line, a mistake or a hint only if its run shows it."""
 
 import pytest
+from msgspec.structs import replace
 
 from fencepost.diagnosis import culprit, mistakes, observations
 from fencepost.locktest.results.bug_entries import entry_of
@@ -34,6 +35,9 @@ def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(tmp_path):
     (failure,) = replayed("mongolock_3", tmp_path).failures
     assert failure.mistake.name == "a lease that starts before the wait"
     assert {part.id for part in failure.also} == {"f016ce68", "f3138d7a", "fc78c770", "f6c147fb"}
+    twice = replace(failure, also=(*failure.also, replace(failure.also[0], id="f0000001")))
+    assert len(entry_of(twice).more) == len(entry_of(failure).more)
+    assert all(part.id in entry_of(twice).text() for part in twice.also)
 
 
 def test_creating_a_file_is_no_check(tmp_path):

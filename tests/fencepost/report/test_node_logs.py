@@ -144,6 +144,13 @@ def test_a_stack_trace_is_one_line_with_its_exception_and_frames(run, trace, bug
     assert (line.entry.text, line.entry.count, frame in line.quoted) == (bug, 2, True)
 
 
+@pytest.mark.parametrize("caller", ["runtime/call_dispatch.py", "client_main.py"])
+def test_a_trace_has_no_frame_of_fencepost_itself(run, caller):
+    own = f'  File "/opt/lib/cluster/libraries/{caller}", line 9, in call'
+    logged(run, "a", [(11, line.format("KeyError")) for line in (PYTHON[2], own, *PYTHON[3:6])])
+    assert [line.entry.trace for line in shown(run)] == [("server.py:7 in handle",)]
+
+
 def test_a_client_s_lines_and_uncaught_exceptions_are_shown_from_its_start(run):
     clients = SimpleNamespace()
     run.timed_client_log("client-0").parent.mkdir()
