@@ -117,7 +117,7 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
     if finding.claim == semaphore_permits.CLAIM and cluster.promises is not None:
         entry = entry.shown_with(("Limit", f"{cluster.promises.permits} holders"))
     if found.diagnosis is not None and (left := phrases.lease_left(finding)):  # any other sentence has it
-        entry = entry.shown_with(("Lease", f"the first holder had {left}"))
+        entry = entry.shown_with(("Lease", f"the first holder had {left}, counted from its earliest possible start"))
     entry = entry.shown_with(*bug_entry.labelled("Stack", _hung_stack(run)))
     if drawn:
         request = None if found.blame is None else found.blame.request

@@ -41,7 +41,7 @@ def of_reply(found: Diagnosis, incident: Incident, replies: Sequence[Record]) ->
         cause=f"either {node} confirmed it alone, or the client took an error for a success; no reply was recorded",
         fix="",
         docs="",
-        hint="set `wire: true` in the scenario's `workload` to record the replies",
+        hint="to record the replies, add `wire: true` to the `workload` of this run's repro.yaml, and replay it",
         may_be_client=True,
     )
 

@@ -117,14 +117,16 @@ def _caveats(result: LockTestResult) -> Iterator[str]:
     if grave and not any(failure.safety for failure in result.failures):
         yield f"known limit: {harm_of(min(grave, key=worst_first))}"
     if caveats := len(list(result.weaknesses(brief=True))):
-        yield f"{counted(caveats, 'note')} above"
+        yield f"see {counted(caveats, 'note')} above"
 
 
 def _news(result: LockTestResult) -> str:
     unsafe = sum(failure.safety for failure in result.failures)
     entries_say_all = result.failures and result.news == headline(failure.violated for failure in result.failures)
+    if unsafe and unsafe == len(result.failures):
+        return counted(unsafe, "unsafe bug")
     if unsafe or entries_say_all:
-        return f"{counted(len(result.failures), 'bug')}, {unsafe} unsafe"
+        return f"{counted(len(result.failures), 'bug')}, {unsafe or 'none'} unsafe"
     return "" if result.verdict == "valid" else result.news
 
 

@@ -318,7 +318,7 @@ CLAUSES = {
     r"(the limit is \S+ s(?: \(assumptions\.\w+\))?)": _is_verdict,
     "service resumed for {client} only {time} after healing": _resumed,
     # Answers
-    "the first holder had (.+?) of its lease left": lambda run, left: any(
+    "the first holder had (.+?) of its lease left.*": lambda run, left: any(
         has_left(run, grant, run.end_s(rival), left) for grant, rival in permutations(run.grants(among=run.cited), 2)
     ),
     "{server} confirmed the lock to {client}, and(?: the cluster)?": _granted,

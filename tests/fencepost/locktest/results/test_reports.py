@@ -77,7 +77,7 @@ def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
     junit.write(tmp_path / "junit.xml", result)
     (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     assert next(iter(suite)).result[0].message.startswith("unsafe") is unsafe
-    assert f"{int(unsafe)} unsafe" in terminal.last_line(result)
+    assert ("1 unsafe" if unsafe else "none unsafe") in terminal.last_line(result)
     for first in (
         markdown.page(result).splitlines()[0],
         next(suite.properties()).value,
