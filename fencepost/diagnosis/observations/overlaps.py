@@ -133,7 +133,7 @@ def _release_by_other_thread(blame: Blame, holder: Operation, _rival: Operation)
     if thread_of(call) == thread_of(holder) or all(map(blame.is_harmless, blame.lock_requests(call))):
         return None
     return Observation(
-        f"the second grant followed a release by another thread or child of client {blame.client(holder)}",
+        f"the overlapping grant followed a release by another thread or child of client {blame.client(holder)}",
         "keep the owner with each acquire, and not in an object or a session that several holders share",
         Culprit(call, why="after which another client got the lock"),
     )
@@ -205,7 +205,7 @@ def _intervention(blame: Blame, holder: Operation, rival: Operation) -> Observat
     if not (calls := blame.interventions) or (blame.request is not None and calls[-1] not in blame.process_events):
         return None
     names = ", ".join(dict.fromkeys(map(blame.named, calls)))
-    seen = f"the second grant followed {names}"
+    seen = f"the overlapping grant followed {names}"
     if len(calls) > 1:
         return Observation(seen)
     return _sole_intervention(blame, calls[0], seen, holder, rival)

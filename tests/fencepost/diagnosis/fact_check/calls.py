@@ -281,11 +281,11 @@ CLAUSES = {
     " TWO CLIENTS HOLD IT": lambda run: losses(run) and any(run.uses(grant, "release")[1:] for grant in run.grants()),
     "whose lease (?:ended early|began before the wait)": that(_ended_early),
     r"the acquires of clients (\d+) and (\d+) ran at the same time, and both succeeded": _raced,
-    "the second grant followed {client}'s {call}( of another lock)?": _followed,
-    "the second grant followed a release by another thread or child of {client}": lambda run, client: _followed(
+    "the overlapping grant followed {client}'s {call}( of another lock)?": _followed,
+    "the overlapping grant followed a release by another thread or child of {client}": lambda run, client: _followed(
         run, client, "release"
     ),
-    r"(?:the second grant followed )?{client}'s (exit|release in a forked child)(?: \((.+)\))?": _of_process,
+    r"(?:the overlapping grant followed )?{client}'s (exit|release in a forked child)(?: \((.+)\))?": _of_process,
     "earlier, {client}'s {call} had succeeded {time} after its lease ended": _succeeded_late,
     "after which another client got the lock": that(_is_between_grants),
     "a waiter was overtaken by one that asked {time} later": _overtaken,
