@@ -100,7 +100,9 @@ def _ordered(scenario: Scenario) -> list[str]:
     graph = _graph(scenario)
     with contextlib.suppress(CycleError):  # the steps that can never start come last
         graph.prepare()
-    positions = {signal: position for position, signal in enumerate(before)}
+    # Calls do take time, so a fault that can start comes before the steps that follow those which start with it.
+    faults = [name + STARTED for name, part in named.items() if isinstance(part, FaultSpec)]
+    positions = {signal: position for position, signal in enumerate(dict.fromkeys((*faults, *before)))}
     times: dict[str, int] = {}
     due: dict[str, int] = {}
     now_ns = 0

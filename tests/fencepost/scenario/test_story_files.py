@@ -152,6 +152,12 @@ def test_yes_answers_the_question_that_the_step_asks(read, verb):
     assert read(dump(scenario)).workload.steps[1].expect == (verb,)
 
 
+def test_a_fault_comes_before_the_steps_that_follow_its_end(read):
+    steps = TAKE, "id: rival, after: take, client: 1, do: acquire", "id: late, after: rival, client: 0, do: release"
+    scenario = read(script(steps, ["id: cut, fault: partition, target: a, after: take, until: rival"]))
+    assert [line.split()[0] for line in story_order.lines(scenario)] == ["take", "cut", "rival", "late"]
+
+
 def test_a_repeated_step_ends_at_its_event(read):
     steps = f"{TAKE}, retry: 10s, until: enough", "id: enough, at: 5s, do: wait", "id: late, at: 7s, do: wait"
     scenario = read(script(steps, ["id: lag, fault: partition, target: a, after: take, for: 1s"]))
