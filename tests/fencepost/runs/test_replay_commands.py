@@ -27,7 +27,7 @@ def test_the_commands_that_repeat_a_run_keep_its_subject(scenario, tmp_path):
     scenario = replace(scenario, subject="locks:fixed")
     console = Console(file=io.StringIO())
     console.print(tables.outcome_table(Outcome(scenario, folder, None)), soft_wrap=True)
-    (again,) = (line for line in console.file.getvalue().splitlines() if line.startswith("again"))
+    (again,) = (line for line in console.file.getvalue().splitlines() if line.startswith("replay"))
     for command in (again, analysis.replay_command(scenario, folder)):
         words = shlex.split(command)
         assert (words[-4], words[-2:]) == ("repro", ["--subject", "locks:fixed"])
