@@ -83,6 +83,7 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
         script.fault("kill", CLIENT_KILL, for_s=0.5)
         script.join("kill" + HEALED)
         script.require(requirements.granted(OWN, "the first holder"), requirements.granted("waiter", "the waiter"))
+        script.require(requirements.waited_through_fraction("waiter", OWN))
         yield script.case(
             name, NO_FAULT, f"a lease of {lease_s:g} s expires while another client waits", event="fraction"
         )

@@ -21,6 +21,7 @@ from pathlib import Path
 from checker import Results, operations, run_warnings
 from checker.claims import acquire_timeouts
 from checker.error_reasons import UNABLE, Reason
+from checker.faults.disturbed_time import covered_ns
 from checker.history import OPEN, History, Operation
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import SINGLE_USE, is_answered
@@ -75,7 +76,7 @@ class Absent(str):
 class Late(Absent):
     """Why a run was too slow for its lease. A repeat needs leases that are `factor` times as long."""
 
-    factor: int
+    factor: int = 1
 
 
 class Unserved(str):
@@ -222,6 +223,27 @@ def within_leases(witnesses: Mapping[str, Sequence[str]], *, blocks: bool) -> Re
         late = Late("a client that had to be refused asked only after the holder's lease had ended")
         late.factor = math.ceil(2 * max(used))  # the script's own delays grow too
         return late
+
+    return unmet
+
+
+def waited_through_fraction(waiter: str, holder: str) -> Requirement:
+    """Require that a waiter could have got the lock in the part of the holder's lease that rounding would cut off.
+
+    A grant that comes after the lease's end looks correct, however early the lock was free.
+    """
+
+    def unmet(evidence: Evidence) -> str | None:
+        stalls = *evidence.timeline.busy, *evidence.timeline.starved
+        for grant, waiting in product(_grants(holder, evidence), _grants(waiter, evidence)):
+            lease_ns = grant.lease_ns or 0
+            end = grant.invoke.time + lease_ns
+            start = max(waiting.invoke.time, end - lease_ns % NANOSECONDS)
+            if start >= end:
+                return Late("the waiter asked only after the holder's lease had ended")
+            if covered_ns(stalls, start, end):
+                return Late("the machine lacked CPU just before the lease ended, which would hide an early end")
+        return None
 
     return unmet
 
