@@ -244,6 +244,9 @@ def _fix_after_failure(incident: Incident, write: Operation, wrong: Operation) -
     restarted = bool(cluster.restarted(incident.faults, wrong.end))
     fix = _majority_first(write) + " on disk" * restarted
     checks = ["that a node applies its whole log before it answers"] if restarted else []
+    if restarted and write.token is not None:
+        # From a wrong count, the log replays with other tokens. Its releases then miss, and later grants fail.
+        checks.append("that its snapshots have the token counter")
     if incident.faults[1:] or cluster.elections(write.index, wrong.end)[1:]:
         # A majority may have had the write, and then followed a node that had missed it.
         checks.append("how leaders are elected and logs are repaired")
