@@ -15,6 +15,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 import checker
+from fencepost import vocabulary
 from fencepost.diagnosis import clusters, facts, mistakes
 from fencepost.locktest.judging.attempt import headline
 from fencepost.locktest.judging.run_log import RunLog
@@ -46,15 +47,19 @@ class BugStories:
         self.findings: Mapping[str, Path] = {}
 
     def wanted(self, result: LockTestResult, log: RunLog, known: Collection[str]) -> list[tuple[Failure, Outcome]]:
-        """Return the failures that need a story, one for each entry, with their runs. Those in `known` have one."""
+        """Return the failures that need a story, one for each entry, with their runs. Those in `known` have one.
+
+        Each has the entry's other new failures as its `also`.
+        """
         runs = {run.attempt.relative_to(self._folder.path): run.attempt.outcome for run in log.runs}
         wanted = []
         for bug in () if self._is_replay else result.failures:
-            failure = next((part for part in bug.parts if not part.tolerated and part.id not in known), None)
+            new = [part for part in bug.parts if not part.tolerated and part.id not in known]
+            failure = next(iter(new), None)
             if failure is None or failure.folder not in runs or mistakes.blames_client(failure.mistake):
                 continue
             if stored.applies_to(runs[failure.folder].scenario):
-                wanted.append((failure, runs[failure.folder]))
+                wanted.append((replace(failure, also=tuple(new[1:])), runs[failure.folder]))
         return wanted
 
     def find(
@@ -71,7 +76,9 @@ class BugStories:
             base = dataclasses.replace(run.scenario, name=name)
             failed = FailedDrafts(self.findings.get(str(failure.id)))
             ends = min(until, time.monotonic() + BUDGET_S)
-            reduction = Reduction(base, finding, ends, lambda line: say(f"  {line}"), failed, self._jobs)
+            # The worst symptom may need luck, and a milder one none. But a busy machine can cause a late answer.
+            also = [other.violated for other in failure.also if other.safety]
+            reduction = Reduction(base, finding, ends, lambda line: say(f"  {line}"), failed, self._jobs, also=also)
             target = partial(self._folder.cases.joinpath, name)
             with reduction.guarded():
                 self._stories[failure.id] = reduction.of(run.folder, self._folder.path, target)
@@ -106,13 +113,12 @@ class BugStories:
 
 def _shown_by(failure: Failure, story: Reduced, test: Path) -> Failure:
     run, finding = story.outcome.folder, story.finding
-    failure = replace(
-        failure, rows=(("Story", f"{story.size}; it failed in {story.rate} on fresh clusters{story.doubt}"),)
-    )
+    told = f"{story.size}; it failed in {story.rate} on fresh clusters{story.doubt}"
     if finding.claim != failure.violated:
-        return failure
+        return replace(failure, rows=(("Story", f"{told}; it shows the bug as: {vocabulary.bug(finding.claim)}"),))
     failure = replace(
         failure,
+        rows=(("Story", told),),
         folder=run.path.relative_to(test).as_posix(),
         title=bug_entry.read(run.path)[0].when,
         message=headline(finding),

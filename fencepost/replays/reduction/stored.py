@@ -8,7 +8,7 @@ import math
 import shutil
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -30,7 +30,7 @@ from fencepost.replays.reduction.lookahead import Lookahead, Wanted
 from fencepost.replays.reduction.outline import Outline
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance, Story
 from fencepost.replays.reduction.retelling import retold
-from fencepost.replays.trial import Shown
+from fencepost.replays.trial import Shown, judge
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import SIGNALS, terminable
@@ -107,7 +107,7 @@ class Reduction:
 
     `signal` names the signal that ended it, if any. It keeps what it had found by then. `error` describes the
     exception that ended it within `guarded`. It skips the drafts that have `failed` before, and adds its own there.
-    At most `jobs` clusters run at once.
+    At most `jobs` clusters run at once. `also` has further checks that are known to notice the same bug.
     """
 
     def __init__(
@@ -118,12 +118,14 @@ class Reduction:
         say: Callable[[str], object],
         failed: FailedDrafts | None = None,
         jobs: int | None = None,
+        also: Sequence[str] = (),
     ) -> None:
         self._failed = failed or FailedDrafts()
         self._drafts: dict[str, Outline] = {}
         self._store = Path()
         self._base = scenario
         self._finding = finding
+        self._checks = tuple(dict.fromkeys((finding.claim, *also)))
         self._diagnosis: str | None = None
         self._until = until
         self._say = say
@@ -200,10 +202,10 @@ class Reduction:
         return outcome, finding
 
     def _violation_in(self, outcome: Outcome) -> Finding | None:
-        """Return a run's violation of the bug's check, or else one with its diagnosis or its broken call."""
+        """Return a run's violation of one of the bug's checks, or else one with its diagnosis or its broken call."""
         entries = bug_entry.read(outcome.folder.path)
         alike = (entry.claim for entry in entries if entry.safety and entry.diagnosis == self._diagnosis)
-        found = [violation(outcome.results, claim) for claim in (self._finding.claim, *alike)]
+        found = [violation(outcome.results, claim) for claim in (*self._checks, *alike)]
         if outcome.results is not None and (call := broken_call(self._finding)):
             others = (violation(outcome.results, claim) for claim in outcome.results.violated)
             found += (other for other in others if other and broken_call(other) == call)
@@ -232,7 +234,7 @@ class Reduction:
             end = trial_end.TrialEnd(
                 reducer.rounds_min(outline), reducer.rounds_s(outline) if is_estimate else math.inf
             )
-        return trials.Attempt(Reproduces((self._finding.claim,)), self._store, self._until, end), scenario
+        return trials.Attempt(Reproduces(self._checks), self._store, self._until, end), scenario
 
     def _result(self, wanted: Wanted[Outline]) -> trials.Result:
         try:
@@ -251,7 +253,8 @@ class Reduction:
         if isinstance(result := self._result(Wanted(outline, rounds)), str):
             self._say(f"{what}: cannot run ({result})")
             return Performance(Shown.NO_VERDICT)
-        trial = result.trial
+        # Any of the checks ends a trial, but a pass needs only the bug's own to have had its chance.
+        trial = judge(result.trial.outcome, Reproduces((self._finding.claim,)))
         self._clusters.durations_s.append(result.seconds)
         self.signal = trial.outcome.signal
         shown, finding = trial.shown, self._violation_in(trial.outcome)
@@ -267,23 +270,26 @@ class Reduction:
 
     def _stored(self, found: Story[Outcome], folder: RunFolder) -> Reduced:
         outcome, finding = self._example(found)
+        violations = (self._violation_in(failure.run) for failure in found.failures if failure.run is not None)
+        noticed_by = [one.claim for one in violations if one is not None]
         outcome.folder.path.replace(folder.path)
         outcome = replace(outcome, folder=folder)
         write_json(folder.results, outcome.to_dict())
 
         entries = bug_report.rewrite(folder, Experiment(found.needs, found.not_with))
         entry = next((entry for entry in entries if entry.claim == finding.claim), entries[0])
-        checks = tuple(dict.fromkeys((finding.claim, self._finding.claim)))
-        runs = len(found.performances)
-        bug = Reproduces(checks, entry.diagnosis, found.seen, runs, found.needs, found.not_with)
+        checks = tuple(dict.fromkeys((finding.claim, self._finding.claim, *noticed_by)))
+        # The original run stays the example of another check's story, and a replay would reject its other diagnosis.
+        fits_example = finding.claim == self._finding.claim or self._diagnosis in (None, entry.diagnosis)
+        diagnosis = entry.diagnosis if fits_example else ""
+        bug = Reproduces(checks, diagnosis, found.seen, len(found.performances), found.needs, found.not_with)
         scenario = replace(self._story(found.outline, found.rounds), reproduces=bug)
         if scenario.place == "sim":  # there the seed makes the failure certain
             scenario = replace(scenario, seed=outcome.scenario.seed)
         repro_file.write(folder.repro, scenario)
         write_reports(outcome)
-        return Reduced(
-            scenario, outcome, finding, found.outline.summary, f"{found.seen} of {runs} runs", found.is_reliable
-        )
+        rate = f"{bug.seen} of {bug.runs} runs"
+        return Reduced(scenario, outcome, finding, found.outline.summary, rate, found.is_reliable)
 
 
 def write_reports(run: Outcome) -> None:

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from fencepost.console import progress
 from fencepost.findings import storage
+from fencepost.locktest import bug_stories
 from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.results.result import Failure
 from fencepost.replays.reduction import stored
@@ -88,6 +89,17 @@ def test_only_a_new_bug_of_a_cluster_needs_a_story(tmp_path):
         assert [failure.id for failure, _ in test.wanted()] == [wanted]
     assert FailedTest(tmp_path, nodes=1).wanted() == []
     assert FailedTest(tmp_path, search=SimpleNamespace(until="a bug")).wanted() == []
+
+
+def test_a_story_may_show_any_new_unsafe_symptom_of_its_entry(tmp_path):
+    test = FailedTest(tmp_path)
+    first, _ = test.result.failures
+    symptoms = {"fencing": None, "answers": "accepted", "linearizable": None, "available": None}
+    also = (replace(first, claim=claim, id=claim, tolerated=reason) for claim, reason in symptoms.items())
+    test.result = Result([replace(first, also=tuple(also))])
+    with mock.patch.object(bug_stories, "Reduction") as reduction:
+        test.stories.find(test.wanted(known=["linearizable"]), math.inf, test.interrupts, test.said.append)
+    assert reduction.call_args.kwargs["also"] == ["fencing"]
 
 
 def test_a_story_becomes_the_example_of_its_bug_only(tmp_path):

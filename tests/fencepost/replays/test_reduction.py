@@ -3,6 +3,7 @@
 import math
 from dataclasses import replace
 from itertools import cycle
+from types import SimpleNamespace
 from unittest import mock
 
 import pytest
@@ -13,7 +14,7 @@ from checker.story import rounds
 from fencepost.commands.shrink import shrink
 from fencepost.exits import Finished
 from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.replays import Shown
+from fencepost.replays import Shown, reports
 from fencepost.replays.reduction import failed_drafts, reducer, stored
 from fencepost.replays.reduction.outline import Call
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance
@@ -225,6 +226,24 @@ def test_a_story_in_which_another_check_notices_the_bug_becomes_the_replay_of_th
     reduction.of(run.folder, tmp_path, lambda: tmp_path / "story").lend_to(run.folder)
     assert "fencing" in simulate(load(run.folder.repro)).violated
     assert (run.folder.path / "original.yaml").read_text() == original
+
+
+@pytest.mark.slow
+def test_a_symptom_with_another_diagnosis_makes_a_story_only_if_it_is_known_to_be_the_same_bug(tmp_path):
+    cut = "{fault: partition, shape: isolated-leader, at: 1s, for: 6s}"
+    plan = scenario(tmp_path, "grant-before-commit", cut, "mutual-exclusion")
+    run = failing_run(plan, tmp_path)
+    finding, other = stored.violation(run.results, "mutual-exclusion"), replace(plan, checks=("fencing",))
+
+    def story(*also):
+        reduction = stored.Reduction(other, finding, math.inf, print, also=also)
+        with mock.patch.object(stored, "diagnose", return_value=SimpleNamespace(name="unlike the story's")):
+            return reduction.of(run.folder, tmp_path, lambda: tmp_path / "story")
+
+    assert story() is None
+    story("answers", "fencing").lend_to(run.folder)
+    entry = bug_entry.BugEntry("mutual-exclusion", "", diagnosis="unlike the story's")
+    assert reports.wanted(load(run.folder.repro), entry).checks == ("fencing", "mutual-exclusion")
 
 
 @pytest.mark.slow
