@@ -68,8 +68,13 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
         script.give_back(OWN)
         yield script.case("renewals", NO_FAULT, "the holder renews its lease three times, and then lets it expire")
     shortest_s = subject.promises.min_lease_s or 0
-    fractional_s = max(int(subject.lease_s), math.ceil(shortest_s + 0.05)) - 0.05
-    for name, lease_s in (("fractional-lease", fractional_s), ("subsecond-lease", 0.5)):
+    # The first two lose the most if a lock rounds them down, or to the nearest second.
+    leases_s = {
+        "fractional-lease": max(int(subject.lease_s), math.ceil(shortest_s + 0.05)) - 0.05,
+        "rounded-lease": max(int(subject.lease_s), math.ceil(shortest_s + 0.55), 2) - 0.55,
+        "subsecond-lease": 0.5,
+    }
+    for name, lease_s in leases_s.items():
         if lease_s < shortest_s:
             continue
         script = Script(subject, lease_s)

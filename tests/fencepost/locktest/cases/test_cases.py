@@ -55,7 +55,8 @@ def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     leases = {
         (case.name, dict(step.value).get("lease_ms", 0)) for case in cases for step in case.scenario.workload.steps
     }
-    assert {name for name, lease_ms in leases if lease_ms % 1000} <= {"fractional-lease", "subsecond-lease"}
+    fractions = {name for name, lease_ms in leases if lease_ms % 1000}
+    assert fractions <= {"fractional-lease", "rounded-lease", "subsecond-lease"}
     assert not [problem for case in cases for problem in trigger_validation.problems(case.scenario)]
     for case in cases if library == "redis-py" else {case.row: case for case in cases}.values():
         (tmp_path / "repro.yaml").write_text(dump(case.scenario))

@@ -1,4 +1,6 @@
-"""A case about a fraction of a lease passes only if a lock that rounds it down would have failed."""
+"""A case about a fraction of a lease passes only if a lock that rounds it would have failed."""
+
+import math
 
 import pytest
 
@@ -39,3 +41,12 @@ def test_the_waiter_must_be_able_to_see_an_early_end(
     evidence = requirements.Evidence(History.of(script.events(text)), checker.Results({}, {}, {}, 0), tmp_path)
     reasons = [requirement(evidence) for requirement in cases[name].requires]
     assert any(isinstance(reason, requirements.Late) for reason in reasons) is is_missed
+
+
+@pytest.mark.parametrize("lease_ms", [1000, 2000, 3000, 10_000])
+@pytest.mark.parametrize(("rounded", "lost_s"), [(math.floor, 0.9), (round, 0.4)])
+def test_each_way_to_round_a_lease_ends_one_early(rounded, lost_s, lease_ms):
+    subject = subject_of(for_test("redis-py", LockTestSpec(lease_ms=lease_ms)))
+    steps = (step for case in lease_cases.cases(subject) for step in case.scenario.workload.steps if step.id == OWN)
+    leases_s = [dict(step.value)["lease_ms"] / 1000 for step in steps]
+    assert max(lease_s - rounded(lease_s) for lease_s in leases_s) > lost_s
