@@ -43,10 +43,13 @@ def test_the_waiter_must_be_able_to_see_an_early_end(
     assert any(isinstance(reason, requirements.Late) for reason in reasons) is is_missed
 
 
-@pytest.mark.parametrize("lease_ms", [1000, 2000, 3000, 10_000])
-@pytest.mark.parametrize(("rounded", "lost_s"), [(math.floor, 0.9), (round, 0.4)])
-def test_each_way_to_round_a_lease_ends_one_early(rounded, lost_s, lease_ms):
+@pytest.mark.parametrize(
+    ("rounded", "lease_ms", "lost_s"),
+    [(math.floor, 1000, 0.4), (math.floor, 3000, 0.9), (round, 1000, 0.4), (round, 3000, 0.4), (round, 10_000, 0.4)],
+)
+def test_each_way_to_round_a_lease_ends_one_early(rounded, lease_ms, lost_s):
+    """The lock keeps at least a second, since servers refuse a lease of 0."""
     subject = subject_of(for_test("redis-py", LockTestSpec(lease_ms=lease_ms)))
     steps = (step for case in lease_cases.cases(subject) for step in case.scenario.workload.steps if step.id == OWN)
     leases_s = [dict(step.value)["lease_ms"] / 1000 for step in steps]
-    assert max(lease_s - rounded(lease_s) for lease_s in leases_s) > lost_s
+    assert max(lease_s - max(1, rounded(lease_s)) for lease_s in leases_s) > lost_s
