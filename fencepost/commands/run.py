@@ -64,7 +64,7 @@ def run(
         ),
     ] = None,
     stop_at_first: Annotated[
-        bool, typer.Option("--stop-at-first", help="Check during the run, and stop at the first violation.")
+        bool, typer.Option("--stop-at-first", help="Check during the run, and stop soon after a safety violation.")
     ] = False,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,

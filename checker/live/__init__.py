@@ -1,1 +1,0 @@
-"""Online checking, while a run is in progress."""
