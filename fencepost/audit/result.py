@@ -13,6 +13,7 @@ from fencepost import vocabulary
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.audit.fault_table import RULES, FaultTable
 from fencepost.audit.scope import Scope
+from fencepost.exits import Exit
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
@@ -22,6 +23,7 @@ from fencepost.suites.summary import violated
 
 #: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.
 PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
+STRICT_EXITS = {PASSED: Exit.VALID, WARNED: Exit.COVERAGE, FAILED: Exit.VIOLATED}
 _CLEAN = "showed no violation"
 
 

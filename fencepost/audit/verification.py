@@ -101,6 +101,8 @@ class Verification:
     certified: int = 0
     #: Why the given artefact is not the audited one.
     mismatch: str | None = None
+    #: The stated result, but WARNED for a pass that the current rules do not support.
+    result: str = FAILED
 
 
 def verify(
@@ -116,6 +118,7 @@ def verify(
     except (OSError, ValueError, msgspec.DecodeError) as problem:
         return Verification([f"{folder}: is not a complete audit ({problem})"])
     subject = statement.subject[0]
+    found.result = statement.predicate.result
     found.facts.append(("tested", f"{subject.name} sha256:{subject.digest.get('sha256')}"))
     if given is not None:
         digests_stated = [resource.digest.get("sha256") for resource in statement.subject]
@@ -188,6 +191,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
 def _add_current_rules(audited: Sequence[AuditedRun], stated: _Predicate, found: Verification) -> None:
     """Record in `found` if an audit that passed under earlier rules would not pass now."""
     if stated.result == PASSED and (unchallenged := table_of(audited).unchallenged()):
+        found.result = WARNED
         reason = f"a second holder had no chance to show across {', '.join(unchallenged)}"
         found.facts.append(("warning", f"under the current rules this audit would not pass: {reason}"))
 

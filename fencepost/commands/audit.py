@@ -11,7 +11,7 @@ from typer.core import TyperGroup
 
 from fencepost import audit_folder
 from fencepost.audit import runner, verification
-from fencepost.audit.result import FAILED, PASSED, WARNED
+from fencepost.audit.result import FAILED, PASSED, STRICT_EXITS, WARNED
 from fencepost.command_hints import command
 from fencepost.commands.app import (
     EPILOG,
@@ -30,6 +30,7 @@ from fencepost.suites import tables
 from fencepost.terminal_escaping import indented
 
 _STYLES = {PASSED: "bold green", WARNED: "bold yellow", FAILED: "bold red"}
+StrictOption = Annotated[bool, typer.Option("--strict", help="Exit with 0 only for PASSED, and with 3 for WARNED.")]
 
 
 class _DefaultToRun(TyperGroup):
@@ -53,6 +54,7 @@ def audit_run(
         str, typer.Option(metavar=release_artefacts.METAVAR, help="The wheel, sdist, folder, program or image to test.")
     ],
     out: Annotated[Path, typer.Option(metavar="DIR", help="A new directory for the report, statement and runs.")],
+    strict: StrictOption = False,
     baseline: Annotated[
         Path | None,
         typer.Option(metavar="DIR", help="The previous release's audit, or a store. Its bugs are replayed."),
@@ -75,7 +77,7 @@ def audit_run(
 
     The artefact (--subject) replaces the package, program or image of the same name in the scenarios. If no scenario
     uses it, the audit says so and cannot pass. On SSH hosts, it must be the file or folder that is
-    installed there. Exit codes are those of `suite`.
+    installed there. Exit codes are those of `suite`, so WARNED exits with 0 unless you add --strict.
     """
     expect_implied_place(place, hosts)
     console = make_console(False)
@@ -117,12 +119,15 @@ def audit_run(
     console.print(Text("\n".join(["", *audit.overview.lines(), ""])), soft_wrap=True)
     verdict = Text(indented(f"{audit.result.value}: {audit.title}"), _STYLES[audit.result.value])
     console.print(verdict, soft_wrap=True)
+    if strict and audit.summary.exit is Exit.VALID:
+        raise Finished(STRICT_EXITS[audit.result.value])
     raise Finished(audit.summary.exit)
 
 
 @audit_app.command("verify")
 def audit_verify(
     folder: Annotated[Path, typer.Argument(metavar="DIR", help="An audit's directory.")],
+    strict: StrictOption = False,
     signers: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Trusted keys, in SSH's allowed signers format.")
     ] = None,
@@ -134,6 +139,7 @@ def audit_verify(
     """Check an audit's files and signature, and derive its result again.
 
     Exits with 0 if the stored runs support the audit's stated result, even a FAILED one, and with 1 otherwise.
+    To gate a release, add --strict: the audit must then also be PASSED, under the current rules.
     """
     if (signers is None) is not (identity is None):
         raise UserError("--signers and --identity must be given together")
@@ -141,5 +147,9 @@ def audit_verify(
     for label, text in [*found.facts, *(("problem", problem) for problem in found.problems)]:
         print(indented(f"{label:<12}{text}"))
     state = "does not verify" if found.problems else "intact, signed" if found.signed else "intact, not signed"
+    if strict and not found.problems:
+        state += f", {found.result}"
     print(indented(f"{folder}: {state}" + (f"; but {found.mismatch}" if found.mismatch else "")))
-    raise Finished(Exit.VIOLATED if found.problems or found.mismatch else Exit.VALID)
+    if found.problems or found.mismatch:
+        raise Finished(Exit.VIOLATED)
+    raise Finished(STRICT_EXITS[found.result] if strict else Exit.VALID)

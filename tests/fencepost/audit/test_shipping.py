@@ -67,6 +67,16 @@ def broken(tmp_path_factory):
     return out
 
 
+@pytest.mark.parametrize(
+    ("scenario", "code"), [(LOAD + BASIC, 0), (LOAD, 3), (LOAD + BUG, 1)], ids=["passed", "warned", "failed"]
+)
+def test_strict_exits_with_0_only_for_a_pass(tmp_path, scenario, code):
+    (tmp_path / "load.yaml").write_text(scenario)
+    done = fencepost("audit", "load.yaml", "--subject", LOCKD, "--out", "audit", "--strict", cwd=tmp_path)
+    verified = fencepost("audit", "verify", "audit", "--strict", cwd=tmp_path)
+    assert (done.returncode, verified.returncode) == (code, code)
+
+
 def test_one_pause_of_a_follower_is_no_pass(good, tmp_path):
     pause = "nemesis: [{fault: pause, target: follower, at: 2s, for: 500ms}]"
     code, predicate = audit(tmp_path / "quick", LOAD + pause, "--baseline", good)
