@@ -1,0 +1,59 @@
+"""What a result leaves open: every reason why a command has no verdict, or why its pass says less than it seems to."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+
+from fencepost.exits import Exit
+
+
+class Kind(Enum):
+    """The label that a reader sees, and the exit code. A summary lists the kinds in this order."""
+
+    #: How the test went. It asks nothing of the reader, so only `-v` and the reports have it.
+    DETAIL = "Detail", Exit.VALID
+    NOTE = "Note", Exit.VALID
+    #: The lock failed a check in a way that it does not promise to avoid.
+    KNOWN_LIMIT = "Known limit", Exit.VALID
+    SKIPPED = "Skipped", Exit.VALID
+    NOT_TESTED = "Not tested", Exit.VALID
+    #: What a pass requires did not happen.
+    TOO_LITTLE = "Too little tested", Exit.COVERAGE
+    #: The evidence allows both a violation and a pass.
+    UNDECIDED = "Undecided", Exit.UNKNOWN
+    #: The scenario expects a violation, and the run did not show it.
+    UNMET = "Not as expected", Exit.UNKNOWN
+    NOT_RUN = "Not run", Exit.UNKNOWN
+    INCOMPLETE = "Incomplete", Exit.UNKNOWN
+    #: A sanity check failed, so the passes may be empty.
+    UNTRUSTED = "Not trustworthy", Exit.UNKNOWN
+    BAD_FILE = "Bad file", Exit.BAD_INPUT
+    FAILED = "Fencepost failed", Exit.HARNESS
+
+    def __init__(self, label: str, code: Exit) -> None:
+        self.label = label
+        self.exit = code
+
+    @staticmethod
+    def of(code: int) -> Kind:
+        """Return the kind for a command that ended early with this exit code."""
+        kinds = (Kind.TOO_LITTLE, Kind.BAD_FILE, Kind.FAILED)
+        return next((kind for kind in kinds if kind.exit == code), Kind.INCOMPLETE)
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """`reason` is a phrase that follows the kind's label, as in "Not tested: a lock held through node kills"."""
+
+    kind: Kind
+    reason: str
+
+    @property
+    def exit(self) -> Exit:
+        return self.kind.exit
+
+    @property
+    def blocks(self) -> bool:
+        """Whether it keeps the result from passing."""
+        return self.exit is not Exit.VALID
