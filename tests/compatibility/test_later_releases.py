@@ -30,6 +30,7 @@ FINDINGS = {
     "b43d02c2": "fe9da992",
     "91edf6a2": "fe9da992",
     "f44f4c58": "fe9da992",
+    "0cff1da4": "fe9da992",
 }
 THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
 NEWEST = list(THEN.values())[-1]
@@ -92,6 +93,16 @@ def test_a_stored_finding_is_still_known(project, option):
 @each_release
 def test_a_stored_finding_reproduces(release, project):
     assert fencepost("repro", f"store/findings/{FINDINGS[release]}/repro.yaml", cwd=project).returncode == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["0cff1da4"])
+def test_a_bug_that_a_suites_test_found_is_still_known(project):
+    assert fencepost("explain", "f85a8d12", cwd=project / "tested").returncode == 1
+    done = fencepost("suite", "night.yaml", "--fail-on=new", cwd=project / "tested")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "f85a8d12" in done.stdout
+    assert [path.name for path in project.glob("tested/store/findings/f*")] == ["f85a8d12"]
 
 
 @each_release
