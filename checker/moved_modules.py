@@ -82,7 +82,7 @@ _MOVES = {
     ),
     ("fencepost.report", "fencepost.diagnosis"): ("blame", "mistakes"),
     ("fencepost.findings", "fencepost.replays"): ("bisecting",),
-    ("fencepost.report", "fencepost.findings"): ("bug_marks",),
+    ("fencepost.report", "fencepost.results"): ("bug_marks",),
     ("fencepost.locktest", "fencepost.locktest.planning"): (
         "agenda",
         "machine_gaps",

@@ -18,9 +18,9 @@ from packaging.version import InvalidVersion, Version
 
 from checker.claims import asserted
 from fencepost.findings.finding import Finding
-from fencepost.findings.same_bug import gravity
-from fencepost.findings.signature import Signature
-from fencepost.findings.violations import Violation
+from fencepost.results.bug import Bug
+from fencepost.results.same_bug import gravity
+from fencepost.results.signature import Signature
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Problem, ScenarioError
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, open_yaml
@@ -145,7 +145,7 @@ def _accepting_ids(
         yield own, [own, *(name for name in further.former_ids if name not in of_others)]
 
 
-def of_violation(violation: Violation, run: RunFolder, accepted: Mapping[str, Accepted]) -> Accepted | None:
+def of_violation(violation: Bug, run: RunFolder, accepted: Mapping[str, Accepted]) -> Accepted | None:
     """Return the unexpired acceptance of a violation in the directory `run`, or None. No store is consulted."""
     release, _, server = newest([run])
     entries = (accepted[name] for name in (violation.signature.id, *violation.former_ids) if name in accepted)

@@ -13,12 +13,13 @@ import checker
 from checker.history import NEMESIS, Event
 from fencepost.atomic_files import document, write_text
 from fencepost.command_hints import NAME
-from fencepost.findings import history_excerpt, own_steps
+from fencepost.findings import history_excerpt
 from fencepost.findings.finding import Finding, Size
-from fencepost.findings.same_bug import gravity, has_other_diagnosis
-from fencepost.findings.violations import Violation
 from fencepost.report import RunInfo, bug_entry, descriptions, explanation, node_logs, picture_svg
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results import own_steps
+from fencepost.results.bug import Bug
+from fencepost.results.same_bug import gravity, has_other_diagnosis
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import analysis, bug_report
 from fencepost.scenario import ScenarioError, read
@@ -37,7 +38,7 @@ class Example:
 
     def __init__(
         self,
-        violation: Violation,
+        violation: Bug,
         run: RunFolder,
         events: Sequence[Event],
         *,

@@ -3,7 +3,7 @@
 A violation belongs to the first of these that does not contradict it:
 
 1. the finding that has its bug ID;
-2. the finding with the same mistake at the same place (`fencepost.findings.same_bug`);
+2. the finding with the same mistake at the same place (`fencepost.results.same_bug`);
 3. the finding of a cluster with the same diagnosis;
 4. the finding of another failure in its test's entry.
 
@@ -24,15 +24,15 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from checker.claims import asserted
-from fencepost.findings import bug_marks, expectations, former_ids, same_bug
-from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.findings.finding import Finding, FurtherId, Size
 from fencepost.findings.sightings import Sighting
-from fencepost.findings.signature import Signature
-from fencepost.findings.violations import Violation
+from fencepost.results import bug_marks, expectations, former_ids, same_bug
+from fencepost.results.bug import Bug
+from fencepost.results.bug_marks import Basis, Mark
+from fencepost.results.signature import Signature
 
 #: A violation, and the run that showed it.
-Seen = tuple[Sighting, Violation]
+Seen = tuple[Sighting, Bug]
 
 
 class Filing:
@@ -48,7 +48,7 @@ class Filing:
         self._of_entry: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
         self.known = dict(stored)
         #: By position: each assigned violation, with the signature that it has in its finding.
-        self.as_filed: dict[int, Violation] = {}
+        self.as_filed: dict[int, Bug] = {}
         self.news: defaultdict[str, set[str]] = defaultdict(set)
 
     def assign(self, seen: Sequence[Seen]) -> dict[int, str]:
@@ -72,7 +72,7 @@ class Filing:
             self.known[name] = _without(self.known[name], [violation for _, violation in seen])
         return names
 
-    def _find(self, sighting: Sighting, violation: Violation) -> Finding | None:
+    def _find(self, sighting: Sighting, violation: Bug) -> Finding | None:
         candidates = self._candidates(sighting, violation)
         fitting = (finding for finding in candidates if not self._contradicts(finding, sighting, violation))
 
@@ -86,7 +86,7 @@ class Filing:
         best = min(fitting, key=rank, default=None)
         return best or self.known.get(self._distinct(violation).signature.id)  # an ID names at most one directory
 
-    def _distinct(self, violation: Violation) -> Violation:
+    def _distinct(self, violation: Bug) -> Bug:
         """Return the violation with its diagnosis in its ID, if a finding with another one is named after that ID."""
         signature = violation.signature
         owner = self.known.get(signature.id)
@@ -106,7 +106,7 @@ class Filing:
         reopened = any(finding.id in names for names in self._of_entry.values())
         return searched and finding.repeatable and finding.gone and not reopened
 
-    def _candidates(self, sighting: Sighting, violation: Violation) -> Iterator[Finding]:
+    def _candidates(self, sighting: Sighting, violation: Bug) -> Iterator[Finding]:
         known = [finding for finding in self.known.values() if finding.id not in self._fixed]
         yield from (finding for finding in known if finding.id_of(violation.signature))
         yield from (finding for finding in known if _has_expectation(finding, violation))
@@ -128,7 +128,7 @@ class Filing:
         if sighting.bug is not None:
             yield from (narrow[name] for name in self._of_entry[sighting.bug] if name in narrow)
 
-    def _contradicts(self, finding: Finding, sighting: Sighting, violation: Violation) -> bool:
+    def _contradicts(self, finding: Finding, sighting: Sighting, violation: Bug) -> bool:
         """Return whether a violation shows another mistake than the finding had before this suite run."""
         if (stored := self._stored.get(finding.id)) is None or violation.repeat:
             return False
@@ -146,7 +146,7 @@ class Filing:
             random_run=sighting.failure is None,
         )
 
-    def _add(self, finding: Finding, sighting: Sighting, violation: Violation) -> tuple[str, Violation]:
+    def _add(self, finding: Finding, sighting: Sighting, violation: Bug) -> tuple[str, Bug]:
         if violation.signature.id != finding.id:
             violation = self._distinct(violation)
         if sighting.is_replay and not finding.id_of(violation.signature) and not _is_graver(violation, finding):
@@ -176,7 +176,7 @@ class Filing:
         return finding.id, violation
 
 
-def _is_graver(violation: Violation, finding: Finding) -> bool:
+def _is_graver(violation: Bug, finding: Finding) -> bool:
     return same_bug.gravity(violation.signature.claim) > max(map(same_bug.gravity, finding.claims))
 
 
@@ -186,7 +186,7 @@ def _nearest(finding: Finding, claim: str) -> Signature:
     return max(signatures, key=lambda signature: (signature.claim == claim, same_bug.gravity(signature.claim)))
 
 
-def _fits(finding: Finding, sighting: Sighting, violation: Violation) -> bool:
+def _fits(finding: Finding, sighting: Sighting, violation: Bug) -> bool:
     """Return whether a violation can be a finding's own. Earlier releases gave all failed expectations one ID."""
     if asserted.CLAIM not in (finding.signature.claim, violation.signature.claim):
         return True
@@ -196,7 +196,7 @@ def _fits(finding: Finding, sighting: Sighting, violation: Violation) -> bool:
     return sighting.entry.name in finding.scenarios and finding.own_step == step
 
 
-def _has_expectation(finding: Finding, violation: Violation) -> bool:
+def _has_expectation(finding: Finding, violation: Bug) -> bool:
     """Return whether a violation is the finding's failed `expect`, under any name that its story has had."""
     situations = (expectations.situation(finding.expectation, name) for name in finding.scenarios)
     return _lock(finding.signature) == _lock(violation.signature) and violation.signature.situation in situations
@@ -223,7 +223,7 @@ def _is_fixed(finding: Finding, seen: Sequence[Seen]) -> bool:
     """Return whether no violation resembles the example of a cluster's finding, whose replay has passed."""
     example = finding.example_marks
 
-    def resembles(violation: Violation) -> bool:
+    def resembles(violation: Bug) -> bool:
         marks = violation.marks
         if same_bug.has_other_diagnosis(example, marks) or same_bug.needs_other_faults(example, marks):
             return False
@@ -232,7 +232,7 @@ def _is_fixed(finding: Finding, seen: Sequence[Seen]) -> bool:
     return _is_of_cluster(example) and not any(resembles(violation) for _, violation in seen)
 
 
-def _without(finding: Finding, violations: Sequence[Violation]) -> Finding:
+def _without(finding: Finding, violations: Sequence[Bug]) -> Finding:
     """Return a fixed finding without the IDs and marks of violations that have outlived it."""
     signatures = {violation.signature for violation in violations}
     foreign = {mark for violation in violations for mark in violation.marks} - set(finding.example_marks)
@@ -240,12 +240,12 @@ def _without(finding: Finding, violations: Sequence[Violation]) -> Finding:
     return replace(finding, further=further, marks=tuple(mark for mark in finding.marks if mark not in foreign))
 
 
-def _order(sighting: Sighting, violation: Violation) -> tuple[bool, bool, int]:
+def _order(sighting: Sighting, violation: Bug) -> tuple[bool, bool, int]:
     """Return a sort key: tests first, which say most, then the signatures with fewer faults, which cover the others."""
     return violation.repeat, sighting.is_replay, len(violation.signature.faults) if sighting.by_chance else -1
 
 
-def _spans(finding: Finding, violation: Violation) -> bool:
+def _spans(finding: Finding, violation: Bug) -> bool:
     """Return whether the finding covered the violation in the release that stored it, and is not narrowed yet."""
     # A consequence says nothing about the finding of its cause, which has the cause's own violation.
     former = violation.former[:1] if violation.repeat else violation.former

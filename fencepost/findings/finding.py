@@ -17,12 +17,12 @@ import msgspec
 from checker.claims import asserted
 from cluster.plurals import counted
 from fencepost import vocabulary
-from fencepost.findings import own_steps
-from fencepost.findings.bug_marks import Mark
 from fencepost.findings.replay_record import Tally
-from fencepost.findings.signature import Signature
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.explanation import Step
+from fencepost.results import own_steps
+from fencepost.results.bug_marks import Mark
+from fencepost.results.signature import Signature
 
 
 class State(StrEnum):

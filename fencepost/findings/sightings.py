@@ -21,13 +21,14 @@ from fencepost.atomic_files import document
 from fencepost.diagnosis.clusters import diagnose
 from fencepost.diagnosis.mistakes import UNREPLICATED
 from fencepost.exits import UserError
-from fencepost.findings import accepted, bug_marks, violations
+from fencepost.findings import accepted
 from fencepost.findings.finding import Finding, SuiteRunCounts
 from fencepost.findings.lock_tests import FailureRecord
-from fencepost.findings.signature import TEST_KINDS, Signature, lock_of
-from fencepost.findings.violations import Violation
 from fencepost.report import bug_entry, explanation
 from fencepost.report.run_entries import LibraryRun
+from fencepost.results import bug_marks, violations
+from fencepost.results.bug import Bug
+from fencepost.results.signature import TEST_KINDS, Signature, lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import containers
 from fencepost.runs.results.caveats import below_floor
@@ -138,13 +139,21 @@ class Sighting:
         except (HistoryError, OSError):
             return ()
 
-    def violations(self) -> list[Violation]:
+    def violations(self) -> list[Bug]:
         if self.entry.status is not Status.VIOLATION:
             return []
         results = self.entry.results or {}
         if (failure := self.failure) is not None:
             evidence = _evidence(results, failure.signature.claim)
-            return [Violation(failure.signature, failure.former, evidence, marks=failure.marks)]
+            return [
+                Bug(
+                    bug_entry.BugEntry(failure.signature.claim, ""),
+                    failure.signature,
+                    failure.former,
+                    evidence,
+                    marks=failure.marks,
+                )
+            ]
         events = self.events()
         shown = violations.of_run(results, events, *self.lock, self.steps)
         if self.lock[1] and events:
@@ -159,7 +168,7 @@ class Sighting:
             return list(self._with_diagnoses(shown, History.of(events))) if events else shown
         return [_as_in_the_test(one, case) for one in shown]
 
-    def _with_diagnoses(self, shown: Sequence[Violation], history: History) -> Iterator[Violation]:
+    def _with_diagnoses(self, shown: Sequence[Bug], history: History) -> Iterator[Bug]:
         """Yield the violations, a cluster's unsafe ones with their diagnosis. Which check notices a bug is chance."""
         promises = StoredRun(self.run).diagnosis_options.promises
         for violation in shown:
@@ -171,7 +180,7 @@ class Sighting:
             marks = [bug_marks.of_diagnosis(claim, found.name, found.cause)] if found else []
             yield replace(violation, marks=(*violation.marks, *marks))
 
-    def story_of(self, violation: Violation) -> tuple[Sighting, Violation] | None:
+    def story_of(self, violation: Bug) -> tuple[Sighting, Bug] | None:
         """Return the run of the story that a violation was reduced to, and the violation there; None without one."""
         if (folder := self.entry.run.get(STORIES, {}).get(violation.signature.id)) is None:
             return None
@@ -256,12 +265,12 @@ def _evidence(results: Mapping[str, Any], claim: str) -> Mapping[str, Any]:
     return replace(undecided.findings[0], verdict=Verdict.INVALID).to_dict()
 
 
-def _marked(violation: Violation, evidence: LibraryRun) -> Violation:
+def _marked(violation: Bug, evidence: LibraryRun) -> Bug:
     blame = evidence.blame(finding_of(violation.evidence, violation.signature.claim))
     return violation if blame is None else replace(violation, marks=tuple(bug_marks.of_violation(blame)))
 
 
-def _diagnosed(violation: Violation, entries: Sequence[bug_entry.BugEntry]) -> Violation:
+def _diagnosed(violation: Bug, entries: Sequence[bug_entry.BugEntry]) -> Bug:
     if violation.signature.claim == log_messages.CLAIM:  # the other entries of this claim are other bugs
         return violation
     own = (entry for entry in entries if entry.claim == violation.signature.claim and entry.diagnosis)
@@ -269,7 +278,7 @@ def _diagnosed(violation: Violation, entries: Sequence[bug_entry.BugEntry]) -> V
     return replace(violation, marks=(*violation.marks, *marks))
 
 
-def _as_in_the_test(violation: Violation, signature: Signature) -> Violation:
+def _as_in_the_test(violation: Bug, signature: Signature) -> Bug:
     """Return a violation of a reproduced case as its test reports it, which is by the case's worst claim."""
     claim = violation.signature.claim
     if claim == signature.claim:

@@ -31,17 +31,18 @@ from checker.claims import asserted
 from checker.history import Event
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import write_json, write_text
-from fencepost.findings import accepted, expectations, own_steps, replay_record
+from fencepost.findings import accepted, replay_record
 from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
 from fencepost.findings.finding import Finding, State, SuiteRunCounts
 from fencepost.findings.replay_record import Tally
 from fencepost.findings.replayed import Replayed
-from fencepost.findings.same_bug import gravity
 from fencepost.findings.sightings import REPLAY, Sighting, commit_of
-from fencepost.findings.signature import Signature
-from fencepost.findings.violations import Violation
 from fencepost.report.bug_entry import escaped
+from fencepost.results import expectations, own_steps
+from fencepost.results.bug import Bug
+from fencepost.results.same_bug import gravity
+from fencepost.results.signature import Signature
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.result_entry import Entry
@@ -340,7 +341,7 @@ class _Night:
         return replay.is_unfit or replay.passed or (finding.gone and not replay.reproduced)
 
 
-def _example(sighting: Sighting, violation: Violation, events: Sequence[Event], findings: Path) -> Example:
+def _example(sighting: Sighting, violation: Bug, events: Sequence[Event], findings: Path) -> Example:
     origin = findings / sighting.entry.run[REPLAY] / ORIGIN if sighting.is_replay else sighting.run.scenario
     if (story := sighting.story_of(violation)) is not None:
         sighting, violation = story
@@ -375,7 +376,7 @@ def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], 
     )
 
 
-def has_example_of(violation: Violation, known: Iterable[Finding]) -> bool:
+def has_example_of(violation: Bug, known: Iterable[Finding]) -> bool:
     """Return whether one of the findings covers the violation, or did so in the release that stored it."""
     return any(one.id_of(violation.signature) or any(map(one.signature.covers, violation.former)) for one in known)
 
@@ -429,11 +430,11 @@ def _file(result: Update, seen: Sequence[Seen], passed: Sequence[str]) -> dict[s
     return filed
 
 
-def _faults(violation: Violation) -> int:
+def _faults(violation: Bug) -> int:
     return len(violation.signature.faults)
 
 
-def _with_causes(finding: Finding, violations: Sequence[Violation]) -> tuple[Finding, tuple[str, ...]]:
+def _with_causes(finding: Finding, violations: Sequence[Bug]) -> tuple[Finding, tuple[str, ...]]:
     """Return the finding with what its latest violations say about IDs, and the narrower IDs that they showed."""
     if not violations:
         return finding, ()

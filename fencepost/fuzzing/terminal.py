@@ -8,9 +8,9 @@ from rich.console import Console
 
 from fencepost.chance_table import ChanceTable
 from fencepost.exits import Exit
-from fencepost.findings import same_bug
 from fencepost.fuzzing.simulated.fuzz import Tally
 from fencepost.report import bug_entry
+from fencepost.results import same_bug
 
 
 def show_bugs(runs: list[str], store: Path, console: Console) -> None:

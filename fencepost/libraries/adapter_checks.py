@@ -28,7 +28,7 @@ from cluster.errors import PlaceError
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import LibraryClient, LibraryClients
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
-from fencepost.libraries.checked_calls import CallLog, CheckedCall
+from fencepost.results.checked_calls import CallLog, CheckedCall
 
 #: The lease for checks that wait for an expiry, unless the lock declares a longer minimum. etcd allows no shorter one.
 SHORT_LEASE_S = 3.0

@@ -21,9 +21,9 @@ from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.finding import Finding
 from fencepost.findings.sightings import Sighting
-from fencepost.findings.signature import lock_of
 from fencepost.locktest.results import result as lock_test
 from fencepost.report import bug_entry
+from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry

@@ -18,11 +18,11 @@ from pathlib import Path
 from checker.claims import asserted, leases, log_messages
 from checker.severity import is_safety
 from cluster.registry import UnknownNameError
-from fencepost.findings import expectations
 from fencepost.findings.example import ORIGIN
-from fencepost.findings.own_steps import phrase
 from fencepost.replays import story_changes
 from fencepost.replays.reduction.outline import WEAKER
+from fencepost.results import expectations
+from fencepost.results.own_steps import phrase
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario, ScenarioError, adapters, read
 from fencepost.scenario.reproduces import Reproduces

@@ -10,11 +10,11 @@ from fencepost.atomic_files import document
 from fencepost.evidence import Evidence
 from fencepost.findings import replay_record, sightings
 from fencepost.findings.finding import Finding
-from fencepost.findings.signature import TEST_KINDS
 from fencepost.replays import promise_changes
 from fencepost.replays.decision import is_search, varies
 from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results.signature import TEST_KINDS
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.repro_file import bug_of, is_about
 from fencepost.runs.results.stored_run import StoredRun

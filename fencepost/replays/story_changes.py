@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from fencepost.findings.own_steps import phrase
+from fencepost.results.own_steps import phrase
 from fencepost.scenario import Scenario
 from fencepost.scenario.story import step_name
 from nemesis.spec import FaultSpec

@@ -11,9 +11,9 @@ from checker.verdict import COVERAGE, NEUTRAL, Results, Verdict
 from fencepost import vocabulary
 from fencepost.diagnosis import first_violations
 from fencepost.exits import Exit
-from fencepost.findings import own_steps, same_bug
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results import own_steps, same_bug
 from fencepost.runs.interrupts import TIME_WAS_UP
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome

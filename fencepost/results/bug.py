@@ -1,19 +1,69 @@
-"""One bug of a result."""
+"""A bug, as every command reports, accepts and files it."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from pathlib import Path
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
 
-from fencepost.report.bug_entry import BugEntry
+from fencepost.results import former_ids
+from fencepost.results.bug_marks import Mark
+from fencepost.results.signature import Signature
+
+_NO_SIGNATURE = Signature("", "", (), "")
 
 
 @dataclass(frozen=True, slots=True)
 class Bug:
+    """A bug under one of its IDs. `also` has its other symptoms in the same run or test, each with its own ID."""
+
     entry: BugEntry
-    #: Why it does not fail the command; empty if it does.
-    tolerated: str = ""
-    #: The directory of the run that shows it.
-    folder: Path | None = None
-    #: What a list of bugs calls it instead of a number, such as "NEW".
+    #: What its ID is made of. A bug in a bare history has none.
+    signature: Signature = _NO_SIGNATURE
+    #: The signatures under which earlier releases filed it, the most exact first.
+    former: tuple[Signature, ...] = ()
+    #: The violation in its example, in the form that it has in `results.json`.
+    evidence: Mapping[str, Any] = field(default_factory=dict, compare=False)
+    #: Whether another violation of its run explains it, and that one's claim if it is the cause. See `violations`.
+    repeat: bool = False
+    follows: str | None = None
+    #: The broad signature of its whole run. An earlier release counted it under that, even if `former` lacks it.
+    run: Signature | None = None
+    marks: tuple[Mark, ...] = ()
+    #: The directory of the run that shows it. A basic check without a run has that of its test.
+    folder: Path = Path()
+    also: tuple[Bug, ...] = ()
+    #: In a test: the cases that show it, and whether one of them does so every time.
+    cases: tuple[str, ...] = ()
+    repeatable: bool = False
+    #: Why it does not fail its command.
+    tolerated: str | None = None
+    #: What a suite knows about it, such as "NEW".
     label: str = ""
+
+    @property
+    def id(self) -> str:
+        """The ID that was printed for it, which for an earlier release's test may be a former one."""
+        return self.entry.id or self.signature.id
+
+    @property
+    def claim(self) -> str:
+        return self.entry.claim
+
+    @property
+    def parts(self) -> tuple[Bug, ...]:
+        return self, *self.also
+
+    @property
+    def former_ids(self) -> list[str]:
+        """The IDs of `former`, also from before signatures included the library."""
+        return former_ids.ids(self.former)
+
+    @property
+    def once_part_of(self) -> list[str]:
+        """The IDs of earlier releases that included this violation, whether or not they still cover it.
+
+        There, a signature included the same violation under any further faults, even if it had none itself.
+        """
+        filed = self.former if self.run is None else (*self.former, self.run)
+        return former_ids.ids(former_ids.with_fewer_faults(filed))

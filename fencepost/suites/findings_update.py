@@ -19,7 +19,7 @@ from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.replayed import Replayed
-from fencepost.findings.signature import Signature
+from fencepost.results.signature import Signature
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry

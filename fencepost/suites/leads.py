@@ -13,9 +13,9 @@ from fencepost import command_hints
 from fencepost.atomic_files import document
 from fencepost.findings.finding import Finding
 from fencepost.findings.sightings import TEST_FILE, commit_of
-from fencepost.findings.signature import TEST_KINDS
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results.signature import TEST_KINDS
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.terminal_escaping import quoted

@@ -17,7 +17,6 @@ from checker import Finding, Verdict, chance_counts
 from checker.verdict import ClaimResult
 from cluster.plurals import counted
 from fencepost.atomic_files import document, write_json, write_text
-from fencepost.findings.bug_marks import Mark, of_diagnosis
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.sightings import BASIC_CHECKS
 from fencepost.locktest.results import bug_entries, result
@@ -25,6 +24,7 @@ from fencepost.locktest.results.result import CaseResult, Failure, LockTestResul
 from fencepost.locktest.results.verdict import decide
 from fencepost.locktest.running.case_directories import link_or_copy
 from fencepost.report import bug_entry
+from fencepost.results.bug_marks import Mark, of_diagnosis
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.caveats import caveats
 from fencepost.runs.results.outcome import Status

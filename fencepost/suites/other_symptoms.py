@@ -11,9 +11,9 @@ from collections.abc import Collection, Iterator
 from checker.claims.catalog import OF_NODES
 from checker.severity import proves_itself
 from fencepost.exits import Exit
-from fencepost.findings.same_bug import gravity
 from fencepost.replays import Replay, Shown, Trial
 from fencepost.replays.decision import varies
+from fencepost.results.same_bug import gravity
 
 
 def confirmed(replay: Replay) -> set[str]:

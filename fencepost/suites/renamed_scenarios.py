@@ -8,8 +8,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from fencepost.findings.finding import Finding
-from fencepost.findings.signature import TEST_KINDS
 from fencepost.replays import edits
+from fencepost.results.signature import TEST_KINDS
 from fencepost.scenario import Scenario
 
 

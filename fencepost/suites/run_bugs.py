@@ -15,13 +15,13 @@ import msgspec
 from fencepost import vocabulary
 from fencepost.atomic_files import document
 from fencepost.exits import Exit, UserError
-from fencepost.findings import same_bug
-from fencepost.findings.bug_marks import Mark
 from fencepost.findings.replaced_cases import is_replaced
-from fencepost.findings.signature import lock_of
 from fencepost.locktest.results import result
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.seeded_runs import name_of_test
+from fencepost.results import same_bug
+from fencepost.results.bug_marks import Mark
+from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.store.index import Run
 from fencepost.stored_results import results_of

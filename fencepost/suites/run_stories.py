@@ -14,8 +14,8 @@ from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.finding import State
 from fencepost.findings.sightings import STORIES, Sighting
-from fencepost.findings.violations import Violation
 from fencepost.replays.reduction import failed_drafts, stored
+from fencepost.results.bug import Bug
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
@@ -30,7 +30,7 @@ CASE_S = 5
 class _Bug(NamedTuple):
     scenario: Scenario
     run: RunFolder
-    violation: Violation
+    violation: Bug
     finding: Path
     is_new: bool
 

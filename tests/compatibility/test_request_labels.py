@@ -2,7 +2,7 @@
 
 import pytest
 
-from fencepost.findings import lock_tests
+from fencepost.results import failure
 from fencepost.run_folder import RunFolder
 
 
@@ -16,9 +16,9 @@ from fencepost.run_folder import RunFolder
     ],
 )
 def test_a_bug_keeps_the_id_of_its_earlier_labels(system, then, now, accepted, tmp_path, monkeypatch):
-    monkeypatch.setattr(lock_tests, "lock_of", lambda _: (system, "mine"))
+    monkeypatch.setattr(failure, "lock_of", lambda _: (system, "mine"))
     old, new = (
-        lock_tests.identify(RunFolder(tmp_path), "told", lock_tests.Trigger("request lost", "acquire", label, ""), ())
+        failure.identify(RunFolder(tmp_path), "told", failure.Trigger("request lost", "acquire", label, ""), ())
         for label in (then, now)
     )
     assert (old.signature in new.former) == accepted

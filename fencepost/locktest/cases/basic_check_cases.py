@@ -8,10 +8,10 @@ from dataclasses import replace
 from checker.bounds import LATE_S, STUCK_S
 from checker.claims import availability
 from fencepost.libraries.adapter_checks import CheckResult
-from fencepost.libraries.checked_calls import KILL, CheckedCall
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Case, Script
 from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.results.checked_calls import KILL, CheckedCall
 from nemesis.kinds import CLIENT_KILL
 from nemesis.step_signals import STARTED
 

@@ -1,4 +1,4 @@
-"""Groups the failures of a `fencepost test` into one entry per bug, by the rules of `fencepost.findings.same_bug`.
+"""Groups the failures of a `fencepost test` into one entry per bug, by the rules of `fencepost.results.same_bug`.
 
 Each failure keeps its signature, whose acceptance also covers the milder failures of its entry. A
 suite makes one finding of an entry.
@@ -12,13 +12,13 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checker.severity import worst_first
-from fencepost.findings import same_bug
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.judging import confirmation, failures, former_ids, triggers
 from fencepost.locktest.judging.failures import Found
 from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.results.result import Failure
+from fencepost.results import same_bug
 
 
 def entries(log: RunLog, folder: Path, root: Path) -> tuple[list[Failure], list[Failure]]:

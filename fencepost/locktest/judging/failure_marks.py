@@ -9,14 +9,14 @@ from checker import Finding
 from checker.claims import log_messages, node_exits
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.clusters import Diagnosis
-from fencepost.findings import bug_marks
-from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.judging import root_causes
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.run_log import Run
 from fencepost.locktest.results.result import Failure
+from fencepost.results import bug_marks
+from fencepost.results.bug_marks import Basis, Mark
 from nemesis.kinds import RANDOM
 
 

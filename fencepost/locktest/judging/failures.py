@@ -19,8 +19,6 @@ from fencepost.diagnosis import clusters, culprit, facts, mistakes, observations
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.client_traces import Traces
 from fencepost.diagnosis.first_violations import in_order
-from fencepost.findings.lock_tests import Trigger
-from fencepost.findings.same_bug import Clues
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, RARE
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
@@ -28,6 +26,8 @@ from fencepost.locktest.judging import confirmation, failure_marks, root_causes,
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.results.result import BASICS, Failure
+from fencepost.results.failure import Trigger
+from fencepost.results.same_bug import Clues
 from nemesis.kinds import RANDOM
 from workloads.script_thread_mapping import STEP
 

@@ -1,7 +1,7 @@
 """FROZEN: the triggers under which earlier releases reported a failure of `fencepost test`.
 
 Users' accepted files and stored findings have these IDs, so no rule here may change, however today's causes do. Only
-add to it, when a release gives a failure another ID. See also `fencepost.findings.former_ids`.
+add to it, when a release gives a failure another ID. See also `fencepost.results.former_ids`.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from msgspec.structs import replace
 from checker.claims import acquire_timeouts, availability, log_messages, release_answers, unexpected_exceptions
 from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
-from fencepost.findings.lock_tests import Trigger
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.server_cases import CLOCK_JUMP
 from fencepost.locktest.judging import root_causes, triggers
 from fencepost.locktest.judging.failures import Found
 from fencepost.locktest.results.result import BASICS
+from fencepost.results.failure import Trigger
 
 #: A claim and a trigger, which make a signature.
 Named = tuple[str, Trigger]

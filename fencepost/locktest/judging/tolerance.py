@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from fencepost.findings import accepted
 from fencepost.findings.accepted import Accepted
-from fencepost.findings.signature import Signature
 from fencepost.locktest.results.result import Failure, LockTestResult
+from fencepost.results.signature import Signature
 from fencepost.run_folder import RunFolder
 
 

@@ -10,10 +10,10 @@ from itertools import combinations
 
 from msgspec.structs import replace
 
-from fencepost.findings.lock_tests import Trigger
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.judging.run_log import RunLog
+from fencepost.results.failure import Trigger
 
 
 def plain(cause: Cause, requests: str, *, faultless: bool) -> Trigger:

@@ -17,13 +17,13 @@ from checker import Finding
 from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety
 from fencepost.atomic_files import masked_json
-from fencepost.findings.same_bug import SearchKey, family_of, key_in_search
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.judging import confirmation, doubts, failure_marks, failures, root_causes, triggers
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import Run, RunLog
 from fencepost.locktest.periods.reduction import Effort, Kinds, Reduction, listed
 from fencepost.locktest.results.result import Failure
+from fencepost.results.same_bug import SearchKey, family_of, key_in_search
 
 #: Has a line for each period with a violation, as soon as it is checked.
 SIGHTINGS = "sightings.jsonl"

@@ -12,27 +12,22 @@ from msgspec.structs import force_setattr
 
 from checker import severity
 from checker.chance_counts import FaultCounts
-from checker.claims import fencing, node_exits
+from checker.claims import node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
 from fencepost import vocabulary
-from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.frames import Frame as Frame
 from fencepost.diagnosis.frames import Source as Source
 from fencepost.diagnosis.mistakes import Mistake as Mistake
 from fencepost.exits import Exit, UserError
-from fencepost.findings import lock_tests
-from fencepost.findings.bug_marks import Mark
-from fencepost.findings.lock_tests import Trigger
-from fencepost.findings.violations import Violation
-from fencepost.libraries.checked_calls import CheckedCall
 from fencepost.locktest.results.coverage import FileCoverage
 from fencepost.locktest.results.search_figures import SearchFigures
+from fencepost.results.bug import Bug
+from fencepost.results.failure import BASICS as BASICS
+from fencepost.results.failure import Failure as Failure
 from fencepost.run_folder import RunFolder
 
 FILE = "test.json"
-#: Stands for both the fault and the claim in the checks of `fencepost try`.
-BASICS = "basic use"
 UNCONFIRMED = "seen, but no rerun has repeated it"
 #: What a search lists as not tested, beside kinds of fault, until it has seen an abandoned lock expire.
 EXPIRY = "expiry of abandoned locks"
@@ -122,91 +117,6 @@ class KnownLimit(msgspec.Struct, frozen=True):
     def is_grave(self) -> bool:
         """Whether it makes the lock less safe than most locks are."""
         return not self.usual and any(map(severity.is_safety, self.claims))
-
-
-class Failure(msgspec.Struct, frozen=True):
-    """The violating cases that share a cause.
-
-    `title`, `message`, `folder`, `source` and `mistake` come from the run that confirmed the violation. A failure of
-    basic use `violates` a claim in effect, and may contradict a `promise`. `also` has other symptoms of the same bug.
-    `id` is the signature that accepts the failure, and `tolerated` says why it does not fail the test. With
-    `stale_token`, the holders did not overlap, but a later one got a smaller token. `former` has the claims and
-    triggers under which earlier releases reported it, or a longer test would.
-    """
-
-    claim: str
-    request: str | None
-    title: str
-    message: str
-    cases: tuple[str, ...]
-    folder: str | None = None
-    trigger: Trigger | None = None
-    violates: str | None = None
-    promise: str | None = None
-    source: Source | None = None
-    mistake: Mistake | None = None
-    also: tuple[Failure, ...] = ()
-    id: str | None = None
-    tolerated: str | None = None
-    stale_token: bool = False
-    severity: str = ""
-    former: tuple[tuple[str, Trigger], ...] = ()
-    #: What a search adds to the entry, as labels and texts.
-    rows: tuple[tuple[str, str], ...] = ()
-    #: What identifies its bug, whichever fault exposed it.
-    marks: tuple[Mark, ...] = ()
-    #: Whether a script provokes it, rather than chance, and did so again in a rerun.
-    repeatable: bool = False
-    #: The calls of a failure of basic use. It has a `folder` if a run of them violated the claim too.
-    calls: tuple[CheckedCall, ...] = ()
-    #: What its run shows, if that is no `mistake`, and the advice that follows from it.
-    seen: str = ""
-    hint: str = ""
-    #: The claim whose name describes it better than that of the violated one.
-    shown_as: str | None = None
-    #: Whether the evidence points to `request`. Otherwise a fault there only exposed the bug.
-    at_request: bool = True
-    #: What went wrong first, if the bug is in a cluster.
-    diagnosis: Diagnosis | None = None
-    #: The positions in its run's history of the calls that its violation cites.
-    cited: tuple[int, ...] = ()
-
-    def __post_init__(self) -> None:
-        force_setattr(self, "severity", str(severity.severity_of(self.violated)))
-
-    @property
-    def violated(self) -> str:
-        """The name of one of the checker's claims, also for a failure of basic use."""
-        return self.violates or self.claim
-
-    @property
-    def safety(self) -> bool:
-        return severity.is_safety(self.violated)
-
-    @property
-    def parts(self) -> tuple[Failure, ...]:
-        return self, *self.also
-
-    @property
-    def shown_claim(self) -> str:
-        return fencing.CLAIM if self.stale_token else self.shown_as or self.violated
-
-    @property
-    def kind(self) -> str:
-        return f"the promise `{self.promise}` is not kept" if self.promise else vocabulary.bug(self.shown_claim)
-
-    @property
-    def headline(self) -> str:
-        return self.kind + (f" at {self.request}" if self.request and self.at_request else "")
-
-    @property
-    def sentence(self) -> str:
-        if self.diagnosis is not None:
-            return self.diagnosis.sentence
-        if self.mistake is not None and self.mistake.sentence:
-            return self.mistake.sentence
-        subject = f"{self.title}: " if self.claim == BASICS else ""
-        return vocabulary.capitalized(vocabulary.plain(f"{self.kind}: {subject}{self.message}"))
 
 
 class LockTestResult(msgspec.Struct, frozen=True):
@@ -372,12 +282,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
         """The failures, each followed by the other symptoms of its bug."""
         return [part for failure in self.failures for part in failure.parts]
 
-    def identify(self, failure: Failure, folder: RunFolder) -> Violation:
-        """Return the signatures of one of the failures. `folder` is where the test's directory is now."""
-        cases = [failure.folder, *(case.folder for case in self.cases if case.name in failure.cases)]
-        runs = (RunFolder(folder.path / case) for case in cases if case is not None and failure.claim != BASICS)
-        trigger = failure.trigger or Trigger(failure.request or failure.title)  # earlier releases stored none
-        return lock_tests.identify(folder, failure.violated, trigger, runs, failure.former)
+    def identify(self, failure: Failure, folder: RunFolder) -> Bug:
+        """Return one of the failures as a bug. `folder` is where the test's directory is now."""
+        return failure.as_bug(folder, {case.name: case.folder for case in self.cases})
 
     @property
     def overlaps(self) -> list[CaseResult]:

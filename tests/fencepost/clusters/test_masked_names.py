@@ -15,8 +15,8 @@ from cluster import public_names, redaction, secret_forms
 from cluster.container_spec import Deployment
 from cluster.places.docker.compose import compose_cli, masking
 from fencepost import atomic_files, scenario
-from fencepost.findings import violations
-from fencepost.findings.signature import lock_of
+from fencepost.results import violations
+from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.scenario import adapters, container_replay

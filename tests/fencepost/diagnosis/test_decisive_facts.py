@@ -13,9 +13,9 @@ from fencepost.diagnosis import culprit, facts, mistakes, observations, source_l
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.clusters import diagnose, wording
 from fencepost.diagnosis.clusters.cluster import Cluster
-from fencepost.findings import same_bug
 from fencepost.locktest.results import bug_entries
 from fencepost.report import bug_entry, phrases
+from fencepost.results import same_bug
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report, step_table
 from fencepost.scenario.replay_code_lookup import stored_compose_file

@@ -7,7 +7,7 @@ from fencepost.atomic_files import write_json
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.replayed import Replayed
 from fencepost.findings.sightings import Sighting
-from fencepost.findings.signature import TEST_FAILURE, Signature
+from fencepost.results.signature import TEST_FAILURE, Signature
 from fencepost.run_folder import RunFolder
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night

@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from fencepost.findings.bug_marks import Basis, Mark, of_diagnosis
-from fencepost.findings.same_bug import in_a_replay
 from fencepost.findings.sightings import REPLAY
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results.bug_marks import Basis, Mark, of_diagnosis
+from fencepost.results.same_bug import in_a_replay
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import read
 from fencepost.scenario.replay_code_lookup import stored_compose_file

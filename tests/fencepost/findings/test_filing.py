@@ -9,10 +9,10 @@ import pytest
 from bench.finding_pairs import is_new
 from bench.request_faults import BROKEN
 from fencepost.atomic_files import write_json
-from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.findings.replaced_cases import is_replaced
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.results.bug_marks import Basis, Mark
 from tests.fencepost.findings.filed_failures import (
     OVERLAP,
     built,

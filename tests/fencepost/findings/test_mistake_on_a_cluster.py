@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from fencepost.diagnosis.mistakes import NO_HEARTBEAT
-from fencepost.findings.same_bug import Clues, within_a_test
+from fencepost.results.same_bug import Clues, within_a_test
 
 DENIED = Clues("answers", "hold", runs=frozenset("a"), faultless=True, call="release", kind="denied")
 ON_CLUSTER = replace(DENIED, cause="contention", runs=frozenset("b"), fault=("no-fault", ""))

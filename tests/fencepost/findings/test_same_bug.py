@@ -9,9 +9,9 @@ import pytest
 
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.lock_tests import FailureRecord
-from fencepost.findings.signature import TEST_FAILURE, Signature, lock_of
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.results.signature import TEST_FAILURE, Signature, lock_of
 from fencepost.run_folder import RunFolder
 from tests.fencepost.findings.filed_failures import built, outcome
 from tests.fencepost.locktest.judging.constructed_results import on_cluster, on_redis, tokens, turn_with_token  # noqa: F401

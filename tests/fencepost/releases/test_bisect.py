@@ -23,7 +23,7 @@ from fencepost import scenario as scenarios
 from fencepost.ci import gitlab_pipeline, workflow
 from fencepost.exits import Exit
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
-from fencepost.findings.signature import Signature
+from fencepost.results.signature import Signature
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import containers
 from fencepost.scenario import container_replay, prebuilt_images

@@ -9,8 +9,8 @@ import pytest
 
 from fencepost.findings import accepted, storage
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
-from fencepost.findings.signature import Signature
 from fencepost.report import explanation
+from fencepost.results.signature import Signature
 from fencepost.runs import runner
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry

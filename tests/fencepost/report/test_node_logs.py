@@ -17,8 +17,8 @@ from fencepost import report
 from fencepost.findings import example
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.storage import page
-from fencepost.findings.violations import of_run
 from fencepost.report import bug_entry, node_logs
+from fencepost.results.violations import of_run
 from fencepost.run_folder import RunFolder
 from fencepost.runs import log_stamps
 from fencepost.runs.results import analysis, bug_report

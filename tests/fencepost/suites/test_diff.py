@@ -9,9 +9,9 @@ import msgspec
 import pytest
 
 from cluster.code_identity import Subject
-from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.search_figures import SearchFigures
+from fencepost.results.bug_marks import Basis, Mark
 from tests.fencepost.typed import fencepost
 
 

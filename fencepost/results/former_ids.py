@@ -17,7 +17,7 @@ from checker.claims.claim import Family
 from checker.severity import is_safety
 from cluster.redaction import formerly_masked
 from cluster.wire.fallback_decoder import UNLABELLED
-from fencepost.findings.signature import TEST_FAILURE, Signature
+from fencepost.results.signature import TEST_FAILURE, Signature
 from nemesis.kinds import RANDOM
 
 #: The labels of the file operations that earlier releases did not see start with these.

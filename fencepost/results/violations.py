@@ -13,17 +13,21 @@ occurs later in the same run. Two kinds are *repeats*, which count towards an ex
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import Any
 
 from checker.claims import asserted, log_messages
 from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
-from fencepost.findings import expectations, former_ids, own_steps
-from fencepost.findings.bug_marks import Mark, of_log_message
-from fencepost.findings.signature import NO_FAULT, Signature
+from fencepost import vocabulary
 from fencepost.report import explanation
+from fencepost.report.bug_entry import BugEntry
+from fencepost.results import expectations, former_ids, own_steps
+from fencepost.results.bug import Bug
+from fencepost.results.bug_marks import of_log_message
+from fencepost.results.signature import NO_FAULT, Signature
+from fencepost.stored_results import finding_of
 from workloads.spec import Step
 
 DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change"
@@ -31,53 +35,22 @@ DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change
 _INSIDE = "agreement"
 
 
-@dataclass(frozen=True, slots=True)
-class Violation:
-    """A violation's signature, and its `evidence` in the form that it has in `results.json`.
-
-    `former` has the broad signatures under which earlier releases filed it, the most exact first. `follows` has the
-    claim of the violation that it is a consequence of, if any.
-    """
-
-    signature: Signature
-    former: tuple[Signature, ...] = ()
-    evidence: Mapping[str, Any] = field(default_factory=dict, compare=False)
-    repeat: bool = False
-    follows: str | None = None
-    #: The broad signature of its whole run. An earlier release counted it under that, even if `former` lacks it.
-    run: Signature | None = field(default=None, compare=False)
-    marks: tuple[Mark, ...] = field(default=(), compare=False)
-
-    @property
-    def former_ids(self) -> list[str]:
-        """The IDs of `former`, also from before signatures included the library."""
-        return former_ids.ids(self.former)
-
-    @property
-    def once_part_of(self) -> list[str]:
-        """The IDs of earlier releases that included this violation, whether or not they still cover it.
-
-        There, a signature included the same violation under any further faults, even if it had none itself.
-        """
-        filed = self.former if self.run is None else (*self.former, self.run)
-        return former_ids.ids(former_ids.with_fewer_faults(filed))
-
-
 def of_run(
     results: Mapping[str, Any], events: Sequence[Event], system: str, library: str, steps: Sequence[Step] = ()
-) -> list[Violation]:
+) -> list[Bug]:
     """Return the violations in a run's `results.json`, the most informative first.
 
     `events` is its history, and `steps` are those of its story.
     """
     timeline = Timeline.of(events)
     whole_run = former_ids.of_whole_run(results, system, library)
-    found: list[Violation] = []
+    found: list[Bug] = []
     for claim, evidence in explanation.violations(results):
         own = Signature.of_violation(claim, evidence, system, library)
+        entry = BugEntry(claim, vocabulary.capitalized(f"{vocabulary.bug(claim)}: {finding_of(evidence).headline}"))
         if claim == log_messages.CLAIM:  # one message is one bug, under any faults
             signature = replace(own, faults=(), situation="a node's log")
-            found.append(Violation(signature, evidence=evidence, marks=(of_log_message(own.kind),)))
+            found.append(Bug(entry, signature, evidence=evidence, marks=(of_log_message(own.kind),)))
             continue
         call, request = _targeted(evidence, timeline, events)
         signature = replace(own, situation=_situation(own, evidence, timeline), call=call, request=request)
@@ -87,7 +60,7 @@ def of_run(
             by_name, by_content = _expectation(own, results, evidence, steps)
             signature, former = by_content, (by_name, signature, *former)
         follows = next((one.signature.claim for one in found if _explains(one, claim, evidence)), None)
-        found.append(Violation(signature, former, evidence, follows is not None, follows, run))
+        found.append(Bug(entry, signature, former, evidence, follows is not None, follows, run))
     faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}
 
     def needs_no_fault(signature: Signature) -> bool:
@@ -107,7 +80,7 @@ def _expectation(
     return by_name, replace(by_name, situation=expectations.situation(content, story)) if content else by_name
 
 
-def _explains(earlier: Violation, claim: str, evidence: Mapping[str, Any]) -> bool:
+def _explains(earlier: Bug, claim: str, evidence: Mapping[str, Any]) -> bool:
     other = earlier.signature.claim
     alike = other != claim and severity_of(other) is severity_of(claim)
     return alike and (claim == _INSIDE or not _cited(earlier.evidence).isdisjoint(_cited(evidence)))

@@ -22,8 +22,8 @@ from checker.claims.catalog import EXCLUSION, OF_NODES, OF_ONE_CALL
 from checker.severity import is_safety
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
-from fencepost.findings.bug_marks import RANDOM_FAULTS, Basis, Mark, of_diagnosis
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results.bug_marks import RANDOM_FAULTS, Basis, Mark, of_diagnosis
 
 UNSAFE = "unsafe"
 #: The claim that compares the nodes' own states. Any unsafe bug of a cluster can violate it.
