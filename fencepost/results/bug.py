@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
+from fencepost.report.bug_entry import BugEntry
 from fencepost.results import former_ids
 from fencepost.results.bug_marks import Mark
 from fencepost.results.signature import Signature
@@ -37,7 +39,7 @@ class Bug:
     cases: tuple[str, ...] = ()
     repeatable: bool = False
     #: Why it does not fail its command.
-    tolerated: str | None = None
+    tolerated: str = ""
     #: What a suite knows about it, such as "NEW".
     label: str = ""
 

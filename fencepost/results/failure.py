@@ -146,7 +146,7 @@ class Failure(msgspec.Struct, frozen=True):
             also=tuple(other.as_bug(test, folders) for other in self.also),
             cases=self.cases,
             repeatable=self.repeatable,
-            tolerated=self.tolerated,
+            tolerated=self.tolerated or "",
         )
 
 
