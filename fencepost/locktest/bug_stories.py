@@ -78,7 +78,9 @@ class BugStories:
             ends = min(until, time.monotonic() + BUDGET_S)
             # The worst symptom may need luck, and a milder one none. But a busy machine can cause a late answer.
             also = [other.violated for other in failure.also if other.safety]
-            reduction = Reduction(base, finding, ends, lambda line: say(f"  {line}"), failed, self._jobs, also=also)
+            reduction = Reduction(
+                base, finding, ends, lambda line: say(f"  {line}"), failed, self._jobs, also, lambda: interrupts.first
+            )
             target = partial(self._folder.cases.joinpath, name)
             with reduction.guarded():
                 self._stories[failure.id] = reduction.of(run.folder, self._folder.path, target)

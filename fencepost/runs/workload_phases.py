@@ -55,6 +55,9 @@ from workloads import kinds, script_thread_mapping
 from workloads.interpreter import HarnessError, Interpreter
 from workloads.scripted_steps import SIGNAL
 
+#: How long a failed story waits for its nodes, whose states may explain the failure.
+FAILED_STORY_PROBE_S = 2.0
+
 logger = logging.getLogger(__name__)
 
 Record = Callable[..., Event]
@@ -194,19 +197,23 @@ class RecordedPhases:
             if self._witness is not None:
                 await self._unless_stopped(self._witness.begin())
             await self._main()
-            if self._continuing:
+            has_failed = self._continuing and self._story_failed
+            if has_failed:
+                await self._served_by(place.nodes, briefly=True)
+            elif self._continuing:
                 await self._recovery()
             if self._continuing and self._witness is not None:
                 await self._unless_stopped(self._witness.conclude(self._served_clients()))
-            if self._continuing and not self._story_failed:
+                has_failed = self._story_failed
+            if self._continuing and not has_failed:
                 await self._final()
             if self._continuing and self._replicas is not None:
-                await self._replicas.read_settled(self._serving, self._scenario.recovery_ns / 1e9)
+                await self._replicas.read_settled(self._serving, 0 if has_failed else self._scenario.recovery_ns / 1e9)
             if self._continuing:
                 await self._exits.look()
             if self._continuing and (lost := await place_health.check(self._place)) is not None:
                 self._problems.append(lost)
-            if self._continuing and self._story_failed:
+            if self._continuing and has_failed:
                 self._interrupts.stop_early(early_end.REASON)
         finally:
             loss.remove_done_callback(self._on_place_lost)
@@ -259,7 +266,7 @@ class RecordedPhases:
 
     @property
     def _story_failed(self) -> bool:
-        """Whether a story has shown its bug, so that a final phase would only wait for the broken lock."""
+        """Whether a story has shown its bug, so that further phases would only wait for the broken service."""
         return self._stops_at_failure and self._director is not None and self._director.failed
 
     async def _until_stopped(self) -> None:
@@ -370,9 +377,11 @@ class RecordedPhases:
                     await self._served_by(nodes)
         await self._served_by(self._place.nodes)
 
-    async def _served_by(self, nodes: Sequence[str]) -> None:
+    async def _served_by(self, nodes: Sequence[str], *, briefly: bool = False) -> None:
         await self._exits.look()
-        ready = await readiness(self._place, nodes, recovery_budget_s(self._scenario))
+        ready = await readiness(
+            self._place, nodes, FAILED_STORY_PROBE_S if briefly else recovery_budget_s(self._scenario)
+        )
         if not ready.complete:
             await self._exits.look()
         if not (self._undisturbed and ready.complete):
@@ -382,7 +391,8 @@ class RecordedPhases:
             value["nodes"] = list(nodes)
         if not ready.complete:
             value |= {"error": ready.describe(), "missing": list(ready.missing)}
-        self._record(NEMESIS, "info", "ready", value=value)
+        if ready.complete or not briefly:  # a brief wait proves no outage
+            self._record(NEMESIS, "info", "ready", value=value)
         self._serving = [node for node in nodes if node not in ready.missing]
 
     def _served_clients(self) -> list[int]:

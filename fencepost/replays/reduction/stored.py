@@ -107,7 +107,8 @@ class Reduction:
 
     `signal` names the signal that ended it, if any. It keeps what it had found by then. `error` describes the
     exception that ended it within `guarded`. It skips the drafts that have `failed` before, and adds its own there.
-    At most `jobs` clusters run at once. `also` has further checks that are known to notice the same bug.
+    At most `jobs` clusters run at once. `also` has further checks that are known to notice the same bug. A caller that
+    defers signals gives the one that it has `noted`: that may come before or between the trials.
     """
 
     def __init__(
@@ -119,7 +120,9 @@ class Reduction:
         failed: FailedDrafts | None = None,
         jobs: int | None = None,
         also: Sequence[str] = (),
+        noted: Callable[[], str | None] = lambda: None,
     ) -> None:
+        self._noted = noted
         self._failed = failed or FailedDrafts()
         self._drafts: dict[str, Outline] = {}
         self._store = Path()
@@ -239,6 +242,8 @@ class Reduction:
     def _result(self, wanted: Wanted[Outline]) -> trials.Result:
         try:
             with terminable(SIGNALS):  # a test only notes signals
+                if (noted := self._noted()) is not None:
+                    raise KeyboardInterrupt(noted)
                 self._prepared(wanted, 0)  # a story that cannot run need not wait for the other trials
                 return self._lookahead.result(wanted)
         except (ScenarioError, UserError) as problem:

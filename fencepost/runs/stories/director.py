@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cached_property
 
 from checker.bounds import CALL_S
 from checker.claims.waits import NO_RECOVERY, Wait
@@ -74,9 +73,9 @@ class Director:
         self._showed_bug = False
         self._cut_short_by = "the run reached its time limit"
 
-    @cached_property
+    @property
     def failed(self) -> bool:
-        """Whether a step has failed its `expect`, or safety is violated. Read it once the nodes have recovered."""
+        """Whether a step has failed its `expect`, or the history so far violates safety."""
         return self._is_wrong or self._check.is_unsafe()
 
     def see(self, event: Event) -> None:

@@ -272,6 +272,16 @@ checks: [mutual-exclusion]
 """
 
 
+def test_a_signal_that_came_before_the_first_trial_ends_the_reduction(tmp_path):
+    (tmp_path / "s.yaml").write_text(STORY)
+    plan = load(tmp_path / "s.yaml")
+    run = failing_run(plan, tmp_path)
+    finding = stored.violation(run.results, "mutual-exclusion")
+    reduction = stored.Reduction(plan, finding, math.inf, print, noted=lambda: "SIGINT")
+    assert reduction.of(run.folder, tmp_path, lambda: tmp_path / "story") is None
+    assert (reduction.signal, reduction.runs) == ("SIGINT", 0)
+
+
 def test_a_story_is_its_own_first_draft_and_is_shortened_even_if_no_retelling_fails(tmp_path):
     (tmp_path / "s.yaml").write_text(STORY)
     plan, said = load(tmp_path / "s.yaml"), []
