@@ -23,6 +23,11 @@ def row_of(kind: str) -> str:
     return _OF_OCCASIONS.get(kind, traits(kind).row).value
 
 
+def row_label(name: str) -> str:
+    """Return the label of a row of faults, given the name that audits store. Disconnections are no requests."""
+    return "client connections" if name == Row.REQUESTS.value else name
+
+
 def by_row(chances: Chances) -> dict[str, FaultCounts]:
     """Return the counts of each row that has any, in the order of `ROWS`."""
     rows = chance_counts.total({row_of(kind): counts} for kind, counts in chances.items() if kind != ANY)

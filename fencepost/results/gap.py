@@ -48,10 +48,15 @@ class Gap:
 
     kind: Kind
     reason: str
+    #: Whether the user has accepted it. It then leaves the verdict open, but does not fail the command.
+    tolerated: bool = False
+
+    def __str__(self) -> str:
+        return self.reason if self.kind in (Kind.DETAIL, Kind.NOTE) else f"{self.kind.label.lower()}: {self.reason}"
 
     @property
     def exit(self) -> Exit:
-        return self.kind.exit
+        return Exit.VALID if self.tolerated else self.kind.exit
 
     @property
     def blocks(self) -> bool:

@@ -13,8 +13,9 @@ from pathlib import Path
 from checker.chance_counts import Chances, total
 from checker.verdict import Verdict
 from fencepost.exits import Exit, worst
+from fencepost.results import no_chance
 from fencepost.results.bug import Bug
-from fencepost.results.gap import Gap
+from fencepost.results.gap import Gap, Kind
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,13 +45,29 @@ class Result:
         return [bug for result in self.walk() for bug in result.bugs]
 
     @property
+    def doubts(self) -> list[Gap]:
+        """The gaps at any level that leave the verdict open."""
+        return [gap for result in self.walk() for gap in result.gaps if gap.kind.exit is not Exit.VALID]
+
+    @property
     def blocking(self) -> list[Gap]:
-        """The gaps at any level that keep it from passing."""
-        return [gap for result in self.walk() for gap in result.gaps if gap.blocks]
+        """The doubts that are not tolerated."""
+        return [gap for gap in self.doubts if gap.blocks]
 
     @property
     def all_chances(self) -> Chances:
         return total(result.chances for result in self.walk())
+
+    @property
+    def no_chance(self) -> list[str]:
+        """What no call could have shown. A bug ends a run early, so beside one this would be no news."""
+        return [] if self.exit is Exit.VIOLATED else list(no_chance.phrases(self.all_chances))
+
+    @property
+    def caveats(self) -> list[str]:
+        """A line for each of its own gaps that a pass may have."""
+        gaps = [*self.gaps, *(Gap(Kind.NOT_TESTED, phrase) for phrase in self.no_chance)]
+        return [str(gap) for gap in gaps if not gap.blocks]
 
     @property
     def verdict(self) -> Verdict:
@@ -69,4 +86,4 @@ def decide(result: Result) -> tuple[Verdict, Exit]:
     code = worst(gap.exit for gap in result.blocking)
     if bugs:
         return Verdict.INVALID, code
-    return Verdict.VALID if code is Exit.VALID else Verdict.UNKNOWN, code
+    return Verdict.UNKNOWN if result.doubts else Verdict.VALID, code

@@ -1,0 +1,61 @@
+"""Writes a summary for a terminal: the bugs first, then what is left open, and the verdict once and last."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from rich.console import Console
+
+from fencepost.output.summary import Summary
+from fencepost.report import bug_entry
+from fencepost.report.bug_entry import WIDTH, wrapped
+from fencepost.terminal_escaping import indented
+
+
+def show(summary: Summary, console: Console, *, verbose: bool = False) -> None:
+    bug_entry.show(["", *lines(summary, verbose=verbose)], console)
+
+
+def lines(summary: Summary, *, verbose: bool = False, width: int = WIDTH) -> Iterator[str]:
+    """Yield the lines, with control characters escaped."""
+    for block in _blocks(summary, verbose, width):
+        if block:
+            yield from (*block, "")
+    for label, text in summary.remarks(verbose=verbose):
+        yield from _paragraphs(f"{label}: ", text, width)
+    last = summary.headline
+    if len(f"{last} ({summary.extent})") > width:
+        yield from _paragraphs("Ran: ", summary.extent, width)
+    elif summary.extent:
+        last += f" ({summary.extent})"
+    yield from (indented(f"{label}: {text}") for label, text in summary.footer)
+    yield indented(last)
+
+
+def _blocks(summary: Summary, verbose: bool, width: int) -> Iterator[list[str]]:
+    yield [indented(f"{label}: {text}") for label, text in summary.facts]
+    yield list(map(indented, summary.text))
+    yield list(_children(summary, width))
+    for label, bug in summary.labelled_bugs():
+        yield list(bug.entry.lines(f"{label} ", verbose=verbose, width=width))
+    for table in summary.all_tables():
+        if verbose or not table.detail:
+            yield [*map(str.rstrip, _aligned(table.rows)), *_paragraphs("", "\n".join(table.notes), width)]
+
+
+def _children(summary: Summary, width: int) -> Iterator[str]:
+    children = list(summary.children())
+    for child, start in zip(children, _aligned([(one.status, one.name, "") for one in children]), strict=True):
+        # Long names must leave the message some room.
+        yield from list(_paragraphs(start, child.message, max(width, len(start) + width // 2))) or [start.rstrip()]
+
+
+def _paragraphs(label: str, text: str, width: int) -> Iterator[str]:
+    for paragraph in text.splitlines():
+        yield from wrapped(label, paragraph, width)
+        label = " " * len(label)
+
+
+def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return [indented("  ".join(map(str.ljust, row, widths))) for row in rows]

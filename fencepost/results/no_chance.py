@@ -1,0 +1,38 @@
+"""Says in plain words what the empty cells of the table of chances leave untested."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, Count
+from fencepost.fault_rows import CLIENT_KILLS, CLIENT_PAUSES, NO_FAULT, PARTITIONS, by_row, row_label
+
+#: If more of a fault's challenged locks are blind, the reader is told which timeout would change that.
+BLIND_SHARE_MAX = 0.25
+
+
+def phrases(chances: Chances) -> Iterator[str]:
+    """Yield phrases that follow "Not tested:"."""
+    faults: dict[str, list[str]] = {}
+    for row, counts in by_row(chances).items():
+        for guarantee, count in counts.guarantees.items():
+            if phrase := _phrase(row, guarantee, count):
+                faults.setdefault(phrase, []).append(row_label(row))
+    for phrase, rows in faults.items():
+        yield phrase.format(", ".join(rows))
+
+
+def _phrase(row: str, guarantee: str, count: Count) -> str | None:
+    """Return the phrase for one cell, with a place for its fault; None if it leaves nothing untested."""
+    if guarantee == ONE_HOLDER and count.timeout_s and count.blind - count.unpromised > BLIND_SHARE_MAX * count.calls:
+        locks = "some locks" if count.chances else "a lock"
+        return f"{locks} held through {{}}; a session timeout or lease of {count.timeout_s} s would outlast them"
+    if count.chances or row == NO_FAULT:
+        return None
+    if guarantee == LOST_LOCK:  # other faults rarely take a lock from a live holder
+        return "whether a holder notices a lock lost in {}" if row in (PARTITIONS, CLIENT_PAUSES) else None
+    if guarantee == TOKENS:
+        return "whether tokens keep growing across {}"
+    if count.unpromised:
+        return "a lock held through {}, which the lock does not promise to survive"
+    return "the next holder of a lock after {}" if row == CLIENT_KILLS else "a lock held through {}"
