@@ -13,6 +13,8 @@ _AMBIGUOUS = re.compile(r"(?i)(n|client-)\d+|\.+")
 #: The names of the commands that implement the faults `transfer` and `membership`.
 TRANSFER, REMOVE_MEMBER, ADD_MEMBER = "transfer", "remove-member", "add-member"
 
+LOCKD_REPOSITORY = "fencepost/lockd"
+
 
 @dataclass(frozen=True, slots=True)
 class Probe:

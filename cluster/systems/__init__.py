@@ -6,7 +6,6 @@ from types import MappingProxyType
 
 from cluster.registry import UnknownNameError, resolve
 from cluster.systems.base import NodeCounts, System, node_counts
-from cluster.systems.server import Server
 
 _BUILTIN = MappingProxyType(
     {
@@ -53,7 +52,7 @@ def default_nodes(name: str) -> int:
 
 def create(name: str, mutant: str | None = None, version: str | None = None) -> System:
     """Return the shipped system `name`, or the user's `package.module:Class`. `mutant` selects a broken variant, and
-    `version` a `Server`'s version.
+    `version` a `Server`'s version or lockd's image.
 
     The class is called without arguments, or with `mutant=` if one is selected. Raises UnknownNameError.
     """
@@ -63,6 +62,6 @@ def create(name: str, mutant: str | None = None, version: str | None = None) -> 
     except (TypeError, ValueError) as problem:
         what = "no arguments" if mutant is None else f"mutant={mutant!r}"
         raise UnknownNameError(f"system {name!r} can't be instantiated with {what}: {problem}") from problem
-    if version is not None and isinstance(system, Server):
+    if version is not None and hasattr(system, "wanted"):
         system.wanted = version
     return system

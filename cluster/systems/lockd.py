@@ -55,6 +55,8 @@ class Lockd:
     features = frozenset(Feature) - {Feature.PORTS, Feature.DATA}  # it simulates its own disk faults
     data_files = (LOG_NAME,)
     source_folder = Path(__file__).parents[1] / "node"
+    #: The image that the nodes run in Docker, instead of one with this installation's code.
+    wanted: str | None = None
 
     def __init__(self, mutant: str | None = None) -> None:
         self.mutant = mutant

@@ -65,6 +65,10 @@ def of(source: Path, python: Interpreter, cache: Path, say: Callable[[str], obje
     return Wheel(file, Subject(kind, str(name), str(version), identity, commit, modified, code))
 
 
+def is_project(path: Path) -> bool:
+    return any((path / name).is_file() for name in ("pyproject.toml", "setup.py"))
+
+
 def is_distribution(path: Path) -> bool:
     """Return whether a file is a wheel or a Python source archive."""
     if path.suffix == ".whl":

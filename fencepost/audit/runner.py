@@ -9,9 +9,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from rich.console import Console
+from rich.text import Text
 
 from checker.history import HistoryError
 from cluster.code_identity import Subject
+from cluster.errors import PlaceError
 from fencepost import audit_folder
 from fencepost.atomic_files import write_json, write_text
 from fencepost.audit import checksums, gaps, home_paths, signing
@@ -35,6 +37,7 @@ from fencepost.suites import entry_runner as suite
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
 from fencepost.suites.summary import Summary
+from fencepost.terminal_escaping import indented
 
 
 def run(
@@ -63,12 +66,13 @@ def run(
     scenarios = _scenarios(planned)
     if previous is not None:
         _check_upgrade(scenarios, previous)
+    real = [scenario for entry, scenario in scenarios if not entry.planted]
+    _warn_if_unused(subject, real, console)
     store = _create_store(out)
     journal = Journal(None, seed)
     entries = runner.run(Plan(planned, seed=seed), journal, store, console, jobs, split_tests=False)
     subject = _as_built(subject, entries)
     after = index.runs(store, keep=False)
-    real = [scenario for entry, scenario in scenarios if not entry.planted]
     replayed = BugReplays(out, subject, real, console, journal.interrupted)
     for report in before.reports if before else ():
         replayed.add(report)
@@ -104,6 +108,15 @@ def _check_output(out: Path, key: Path | None) -> None:
 def _with_subject(entries: Sequence[SuiteEntry], reference: str, previous: str | None) -> list[SuiteEntry]:
     # A planted bug may be an old, broken release, which the subject must not replace.
     return [one if one.planted else replace(one, subject=reference, previous=previous) for one in entries]
+
+
+def _warn_if_unused(subject: Subject, scenarios: Sequence[Scenario], console: Console) -> None:
+    for scenario in scenarios:
+        with contextlib.suppress(PlaceError):  # its run reports the error
+            if usable := release_artefacts.usable_instead(scenario, subject):
+                warning = f"{subject.name} replaces nothing in {scenario.name}. For a pass, --subject must be {usable}"
+                console.print(Text(indented(f"warning     {warning}"), "yellow"), soft_wrap=True)
+                return
 
 
 def _check_upgrade(scenarios: Sequence[tuple[SuiteEntry, Scenario]], previous: str) -> None:

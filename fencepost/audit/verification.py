@@ -74,6 +74,7 @@ class _Predicate(msgspec.Struct, rename="camel"):
     distrust: list[str]
     #: None in the first format, which did not tie its subject to the runs.
     runs: list[_ListedRun] | None = None
+    subject_tied: bool = False
     fail_on: str = "any"
     untested: list[str] = []
     #: None in the formats that did not state the scope of tests.
@@ -109,7 +110,7 @@ def verify(
     folder: Path, signers: Path | None = None, identity: str | None = None, artefact: str | None = None
 ) -> Verification:
     """Verify an audit, and that it is about `artefact` if that is given. Raises UserError if that cannot be read."""
-    given = None if artefact is None else release_artefacts.identify(artefact)[0]
+    given, reference = (None, "") if artefact is None else release_artefacts.identify(artefact)
     found = Verification()
     try:
         statement = msgspec.json.decode((folder / audit_folder.STATEMENT).read_bytes(), type=_Statement)
@@ -119,8 +120,10 @@ def verify(
         return Verification([f"{folder}: is not a complete audit ({problem})"])
     subject = statement.subject[0]
     found.result = statement.predicate.result
-    found.facts.append(("tested", f"{subject.name} sha256:{subject.digest.get('sha256')}"))
+    label = "tested" if statement.predicate.subject_tied else "subject"
+    found.facts.append((label, f"{subject.name} sha256:{subject.digest.get('sha256')}"))
     if given is not None:
+        given = subject_check.as_audited(given, Path(reference), folder)
         digests_stated = [resource.digest.get("sha256") for resource in statement.subject]
         if mismatch := subject_check.mismatch(given, digests_stated, folder):
             found.mismatch = f"{artefact} {mismatch}"

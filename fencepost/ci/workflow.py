@@ -22,6 +22,7 @@ from cluster.places.base import DISK_FAULTS
 from fencepost import command_hints, option_defaults
 from fencepost.ci import gitlab_pipeline, install_source, own_adapters
 from fencepost.exits import UserError
+from fencepost.libraries import starter_files
 from fencepost.locktest import seeded_runs
 from fencepost.scenario import (
     Scenario,
@@ -36,8 +37,10 @@ from fencepost.scenario import (
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.syntax.yaml_document import Item, open_yaml
+from fencepost.store.layout import folder_name
 
 SUITE = Path("ci/fencepost.yaml")
+NIGHTLY = Path("nightly.yaml")
 WORKFLOWS = {"github": Path(".github/workflows/fencepost.yml"), "gitlab": Path(".gitlab-ci.yml")}
 #: Used if the repository already has a pipeline.
 _GITLAB_INCLUDE = Path("ci/fencepost.gitlab-ci.yml")
@@ -48,6 +51,32 @@ _MINUTES_MIN = 10
 _OVERHEAD_S = 60
 #: Time for each cluster fault to start one run of a search.
 _CLUSTER_SEARCH_NS = 20 * 60 * 10**9
+
+
+def write_suite(name: str, folder: Path) -> list[str]:
+    """Write a suite of what is under `folder`, or else of lockd. Return lines to print.
+
+    Raises UserError, ScenarioError.
+    """
+    name = folder_name(name.removesuffix(".yaml"))
+    text, scenarios = _new_suite(name, folder.resolve(), folder.resolve())
+    about = "your scenarios and adapters"
+    if not scenarios:
+        text = (starter_files.TEMPLATES / "suite.yaml.txt").read_text(encoding="utf-8")
+        about = "scenarios of lockd, because no scenario or adapter was found"
+    (file,) = starter_files.write_new(folder, {f"{name}.yaml": text})
+    command = command_hints.command(["suite", str(file), "--fail-on", "new"])
+    return [f"wrote {file}", f"it lists {about}; run it with:", f"  {command}"]
+
+
+def _new_suite(name: str, folder: Path, home: Path) -> tuple[str, list[Scenario]]:
+    """Return the text of a suite file in `home` that lists what is under `folder`, and its scenarios."""
+    listed: list[tuple[object, Scenario]] = [
+        (os.path.relpath(file, home), load(file)) for file in _scenario_files(folder)
+    ]
+    listed += _adapter_entries(folder, [scenario for _, scenario in listed], home)
+    suite = {"suite": name, "scenarios": [entry for entry, _ in listed]}
+    return yaml.safe_dump(suite, sort_keys=False, allow_unicode=True), [scenario for _, scenario in listed]
 
 
 def write(provider: str | None, folder: Path) -> list[str]:
@@ -63,7 +92,8 @@ def write(provider: str | None, folder: Path) -> list[str]:
     if provider not in WORKFLOWS:
         raise UserError(f"new ci: unknown CI provider {provider!r}; expected {' or '.join(WORKFLOWS)}")
     with contextlib.chdir(root):  # the job resolves adapters from here too
-        files, notes = _files(provider, folder)
+        suite = NIGHTLY if suite_file.is_suite(NIGHTLY) and not SUITE.exists() else SUITE
+        files, notes = _files(provider, folder, suite)
     try:
         for name, content in files.items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
@@ -72,7 +102,7 @@ def write(provider: str | None, folder: Path) -> list[str]:
         raise UserError(f"new ci: {problem.filename}: {problem.strerror}") from None
     if ignored := [str(name) for name in files if _is_ignored(root, name)]:
         notes.append(f"Git ignores {', '.join(ignored)}, which the job needs: use `git add --force`")
-    command = command_hints.command(["suite", os.path.relpath(root / SUITE)])
+    command = command_hints.command(["suite", os.path.relpath(root / suite)])
     written = ", ".join(os.path.relpath(root / name) for name in files)
     return [f"wrote {written}", *notes, "try the suite, then commit these files:", f"  {command}"]
 
@@ -81,32 +111,28 @@ def _is_ignored(root: Path, name: Path) -> bool:
     return bool(git(root, "ls-files", "--others", "--ignored", "--exclude-standard", "--", str(name)))
 
 
-def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
-    target, files, notes = WORKFLOWS[provider], {}, []
+def _files(provider: str, folder: Path, suite: Path) -> tuple[dict[Path, bytes], list[str]]:
+    target, files = WORKFLOWS[provider], {}
+    notes = ["to audit each tag, set the CI variable FENCEPOST_SUBJECT to your image, wheel or project folder"]
     pipeline = gitlab_pipeline.Pipeline()
     if provider == "gitlab":
         notes.append("create a nightly pipeline schedule in GitLab")
-        if target.exists() and str(SUITE).encode() not in target.read_bytes():
+        if target.exists() and f"suite {suite}".encode() not in target.read_bytes():
             pipeline = gitlab_pipeline.read(target)
             notes += [f"add `include: {_GITLAB_INCLUDE}` to {target}", *pipeline.notes]
             target = _GITLAB_INCLUDE
     if target.exists():
         raise UserError(f"new ci: {target} already exists; nothing was written")
-    if SUITE.exists():
-        suite = suite_file.load(SUITE)
-        scenarios = [entry.load() for entry in (*suite.entries, *suite.planted)]
+    if suite.exists():
+        listed = suite_file.load(suite)
+        scenarios = [entry.load() for entry in (*listed.entries, *listed.planted)]
     else:
-        found = list(_scenario_files(folder))
-        scenarios = [load(file) for file in found]
-        added = list(_adapter_entries(folder, scenarios))
-        if not found and not added:
+        text, scenarios = _new_suite(NIGHTLY.stem, folder, suite.parent)
+        if not scenarios:
             raise UserError(
                 f"new ci: there are no scenarios or adapters in {folder}; `fencepost new library NAME` writes both"
             )
-        scenarios += [scenario for _, scenario in added]
-        entries = [*(_from_suite(file) for file in found), *(entry for entry, _ in added)]
-        listed = {"suite": "nightly", "scenarios": entries}
-        files[SUITE] = yaml.safe_dump(listed, sort_keys=False, allow_unicode=True).encode()
+        files[suite] = text.encode()
     if provider == "gitlab" and any(scenario.place == "docker" for scenario in scenarios):
         notes.append("the job starts containers: give it a runner with a local Docker engine and Compose")
     if (source := install_source.url()) is None:
@@ -116,7 +142,7 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
     builds, unbuilt = _builds(scenarios)
     if unbuilt:
         notes.append(f"the job cannot build or pull {', '.join(unbuilt)}: add a step, or `build` to the Compose file")
-    files[target] = _render(provider, scenarios, source, pipeline.stage, builds).encode()
+    files[target] = _render(provider, suite, scenarios, source, pipeline.stage, builds).encode()
     return files, notes
 
 
@@ -137,11 +163,9 @@ def _builds(scenarios: Sequence[Scenario]) -> tuple[list[str], list[str]]:
     ]
 
 
-def _from_suite(path: Path | str) -> str:
-    return os.path.relpath(path, SUITE.parent)
-
-
-def _adapter_entries(folder: Path, scenarios: Sequence[Scenario]) -> Iterator[tuple[dict[str, Any], Scenario]]:
+def _adapter_entries(
+    folder: Path, scenarios: Sequence[Scenario], home: Path = SUITE.parent
+) -> Iterator[tuple[dict[str, Any], Scenario]]:
     """Yield suite entries that test each of the project's own adapters, and then search those that have a cluster.
 
     Without them, the suite of a new project would inject no faults. A library's search has found no bug that its test
@@ -156,14 +180,17 @@ def _adapter_entries(folder: Path, scenarios: Sequence[Scenario]) -> Iterator[tu
             if own in used:
                 continue  # its scenario has further settings, such as the services that are nodes
             raise
-        files = [_from_suite(file) for file in own.compose]
+        files = [os.path.relpath(file, home) for file in own.compose]
         compose = {"compose": files[0] if len(files) == 1 else files} if files else {}
         if own.path not in tested:
-            yield {"test": _from_suite(own.path), **compose}, scenario
+            yield {"test": os.path.relpath(own.path, home), **compose}, scenario
         if not seeded_runs.has_cluster(scenario):
             continue
         search_ns = _CLUSTER_SEARCH_NS if scenario.deployment and scenario.nodes > 1 else suite_file.FUZZ_NS
-        yield {"fuzz": _from_suite(own.path), **compose}, replace(scenario, test=None, time_limit_ns=search_ns)
+        yield (
+            {"fuzz": os.path.relpath(own.path, home), **compose},
+            replace(scenario, test=None, time_limit_ns=search_ns),
+        )
 
 
 def _scenario_files(folder: Path) -> Iterator[Path]:
@@ -182,7 +209,9 @@ def _is_scenario(document: Item) -> bool:
     return any(all(map(document.has_field, pair)) for pair in pairs)
 
 
-def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: str, builds: Sequence[str]) -> str:
+def _render(
+    provider: str, suite: Path, scenarios: Sequence[Scenario], source: str, stage: str, builds: Sequence[str]
+) -> str:
     packages, pythons = {"iproute2", "nftables"}, set()
     for scenario in scenarios:
         if scenario.place == "local":
@@ -208,7 +237,7 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: st
         pythons=shlex.join(sorted(pythons)),
         source=shlex.quote(source),
         builds=[json.dumps(command) for command in builds],
-        suite=SUITE,
+        suite=suite,
         stage=json.dumps(stage),
         minutes=max(_MINUTES_MIN, math.ceil(seconds / 60)),
     )

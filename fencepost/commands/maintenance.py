@@ -106,9 +106,9 @@ def build_image(
         ),
     ] = False,
 ) -> None:
-    """Build the Docker image for nodes, unless it already exists.
+    """Build the Docker image for nodes, unless it already exists, and tag it as fencepost/lockd.
 
-    `run --place docker` does this automatically. The base is an official Python image. If that cannot be pulled, the
+    `run --place docker` builds it automatically. The base is an official Python image. If that cannot be pulled, the
     base is built from Debian packages, with a notice.
     """
     client = docker_engine.connect()
@@ -116,6 +116,8 @@ def build_image(
         image = (
             image_build.build(client, print, from_packages=True) if from_packages else image_build.ensure(client, print)
         )
+    with docker_engine.explained(f"the image {image} could not be tagged"):
+        client.images.get(image).tag(image_build.NODES.repository)
     print(f"the node image is {image}")
     raise Finished(Exit.VALID)
 

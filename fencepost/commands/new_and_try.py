@@ -45,7 +45,7 @@ from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 
-KINDS = ("library", "service", "system", "scenario", "story", "ci")
+KINDS = ("library", "service", "system", "scenario", "story", "suite", "ci")
 _COLOURS = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
 
 
@@ -71,12 +71,15 @@ def new(
     ] = None,
     compose: ComposeOption = None,
 ) -> None:
-    """Create starter files for a library, a service in Compose, a system, a scenario, a story or CI.
+    """Create starter files for a library, a service in Compose, a system, a scenario, a story, a suite or CI.
 
     The files run unchanged, against an example lock.
 
     `new story` writes those of the commented stories kill-leader, deposed-leader, restart-all, crash-under-load and
     kill-holder that fit your adapter. A NAME selects one of them. Any other NAME gets the first that fits, to edit.
+
+    `new suite` writes nightly.yaml, or NAME.yaml. It lists the scenarios and adapters under the directory, or else
+    scenarios of lockd in Docker.
     """
     if kind not in KINDS:
         raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
@@ -84,6 +87,9 @@ def new(
         raise UserError("new: --adapter applies only to a story")
     if kind == "ci":
         print("\n".join(workflow.write(name, folder)))
+        return
+    if kind == "suite":
+        print("\n".join(workflow.write_suite(name or workflow.NIGHTLY.stem, folder)))
         return
     language = language.lower()
     if language != "python" and kind != "library":

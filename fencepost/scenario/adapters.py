@@ -26,7 +26,7 @@ from cluster.pip_requirements import INSTALLED, is_folder, with_absolute_path
 from cluster.registry import UnknownNameError, extend_import_path, is_own
 from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
-from cluster.venvs.wheels import is_distribution
+from cluster.venvs.wheels import is_distribution, is_project
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import program_adapter_file, replay_code_lookup, server_promises
 from fencepost.scenario.model import Scenario
@@ -193,8 +193,7 @@ def substitute(scenario: Scenario) -> str | None:
     """
     if scenario.subject is not None:
         path = Path(scenario.subject)
-        project = any((path / name).is_file() for name in ("pyproject.toml", "setup.py"))
-        return scenario.subject if project or is_distribution(path) else None
+        return scenario.subject if is_project(path) or is_distribution(path) else None
     earlier = replayed_directory(scenario)
     stored = earlier and earlier.section(replay_code_lookup.LIBRARY).get("substitute")
     return with_absolute_path(stored, earlier.path) if earlier and isinstance(stored, str) else None

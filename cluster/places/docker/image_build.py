@@ -27,6 +27,7 @@ import docker
 import requests
 from docker.errors import BuildError, DockerException
 
+from cluster.container_spec import LOCKD_REPOSITORY
 from cluster.errors import PlaceError
 from cluster.image import content, host_root
 from cluster.image.content import Target
@@ -60,7 +61,7 @@ class Kind(NamedTuple):
     read: Callable[[], content.Content]
 
 
-NODES = Kind("fencepost/lockd", "lockd and the agents for network faults", content.read)
+NODES = Kind(LOCKD_REPOSITORY, "lockd and the agents for network faults", content.read)
 AGENTS = Kind("fencepost/agent", "the agents for network faults", content.of_agents)
 
 
@@ -125,7 +126,8 @@ def outdated(client: docker.DockerClient) -> list[str]:
     kinds = NODES, AGENTS
     with explained("images could not be listed"):
         images = [image for kind in kinds for image in client.images.list(name=kind.repository)]
-    return sorted({tag for image in images for tag in image.tags} - set(map(name, kinds)))
+    current = set(map(name, kinds))
+    return sorted(tag for image in images if current.isdisjoint(image.tags) for tag in image.tags)
 
 
 def bases(client: docker.DockerClient) -> list[str]:

@@ -28,7 +28,7 @@ REVISION_LABEL = "org.opencontainers.image.revision"
 
 def _wanted(system: System) -> tuple[str | None, str]:
     """Return the custom image that the scenario or the system names (or None), and the Debian release for packages."""
-    version = (system.wanted if isinstance(system, Server) else None) or image_build.DEBIAN
+    version = getattr(system, "wanted", None) or image_build.DEBIAN
     if re.fullmatch(version_selection.NUMBER, version):
         return None, image_build.DEBIAN
     return (version, image_build.DEBIAN) if ":" in version else (image(system), version)

@@ -128,7 +128,8 @@ class Provenance:
         if isinstance(system, Server) and self.scenario.place == "local":
             self._add_server_program(system, is_own=root is not None)
         elif not registry.is_own(name) and (sources := getattr(system, "source_folder", None)) is not None:
-            self._program = Subject("server", name, sha256=code_identity.digest(sources))
+            if self.scenario.server_version is None:  # an image has its own copy of the code
+                self._program = Subject("server", name, sha256=code_identity.digest(sources))
         elif self._system_files:
             code = code_identity.combined((one.name, one.sha256 or "") for one in self._system_files)
             self._program = replace(self._system_files[0], kind="server", name=name, sha256=code)

@@ -166,8 +166,10 @@ def _servers(scenario: Scenario, system: System) -> Iterator[RuleViolation]:
 def _version(scenario: Scenario, system: System) -> Iterator[RuleViolation]:
     if (wanted := scenario.server_version) is None:
         return
-    if not isinstance(system, Server):
-        remedy = f"one of {', '.join(name for name in systems.names() if name != 'lockd')}"
+    is_lockd_image = scenario.system == "lockd" and ":" in wanted and scenario.place == "docker"
+    if not (isinstance(system, Server) or is_lockd_image):
+        servers = ", ".join(name for name in systems.names() if name != "lockd")
+        remedy = f"an image of lockd at the place docker, or one of {servers}"
         yield RuleViolation(
             "version.server", f"this field for {scenario.system}, which has only one version", remedy, ("system",)
         )

@@ -246,7 +246,11 @@ def test_the_nightly_job_builds_the_image_before_the_suite(world, monkeypatch, p
     change(world)
     notes = workflow.write(provider, world.root)
     job = yaml.safe_load(workflow.WORKFLOWS[provider].read_text())
-    steps = job["fencepost"]["script"] if provider == "gitlab" else job["jobs"]["fencepost"]["steps"]
+    steps = (
+        job["fencepost"]["before_script"] + job["fencepost"]["script"]
+        if provider == "gitlab"
+        else job["jobs"]["fencepost"]["steps"]
+    )
     lines = [one if isinstance(one, str) else one["run"] for one in steps if isinstance(one, str) or "run" in one]
     installed = next(place for place, line in enumerate(lines) if "pip install" in line)
     builds = [line for line in lines[installed + 1 : -1] if "store/findings" not in line]

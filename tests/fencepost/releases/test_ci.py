@@ -3,6 +3,7 @@
 import functools
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -14,10 +15,12 @@ import pytest
 import yaml
 
 from cluster.places.docker import image_build
+from cluster.systems.lockd import Lockd
 from cluster.venvs.installer import index_settings
 from fencepost.ci import gitlab_pipeline, install_source, workflow
 from fencepost.ci.workflow import SUITE, WORKFLOWS
 from fencepost.exits import UserError
+from fencepost.suites.entry_runner import collect
 from tests.docker_engine import engine
 from tests.fencepost.releases.repository import git, make
 from tests.fencepost.suites.calm import CALM
@@ -38,11 +41,14 @@ def job(folder, provider):
     workflow = yaml.safe_load((folder / WORKFLOWS[provider]).read_text())
     if provider == "gitlab":
         assert workflow["fencepost"]["cache"]["when"] == "always"
-        return workflow["fencepost"]["script"], *workflow["fencepost"]["cache"]["paths"]
+        steps = workflow["fencepost"]["before_script"] + workflow["fencepost"]["script"]
+        return steps, *workflow["fencepost"]["cache"]["paths"]
     steps = workflow["jobs"]["fencepost"]["steps"]
     restore, save = (step for step in steps if "cache" in step.get("uses", ""))
     assert (save["if"], save["with"]["path"]) == ("always()", restore["with"]["path"])
-    return [step["run"] for step in steps if "run" in step], save["with"]["path"]
+    return [step["run"] for step in steps if "run" in step and step["name"] != "Audit the release"], save["with"][
+        "path"
+    ]
 
 
 @pytest.mark.slow
@@ -61,6 +67,23 @@ def test_a_violation_fails_only_the_first_night(tmp_path, provider):
     assert subprocess.run(command, shell=True, cwd=first, env=variables).returncode == 1
     shutil.copytree(first / cached, second / cached)
     assert subprocess.run(command, shell=True, cwd=second, env=variables).returncode == 0
+
+
+@pytest.mark.parametrize("provider", WORKFLOWS)
+def test_a_tag_fails_if_its_audit_has_too_little_evidence(tmp_path, provider):
+    (tmp_path / "calm.yaml").write_text(CALM)
+    assert fencepost("new", "suite", cwd=tmp_path).returncode == 0
+    workflow.write(provider, tmp_path)
+    assert not (tmp_path / SUITE).exists()
+    command = re.search("bin/fencepost (audit .*)", (tmp_path / WORKFLOWS[provider]).read_text())[1]
+    words = [Lockd.source_folder if "$" in word else word for word in command.split()]
+    assert fencepost(*words, cwd=tmp_path).returncode == 3
+
+
+def test_a_new_suite_without_a_project_tests_lockd_in_docker(tmp_path):
+    assert [fencepost("new", "suite", cwd=tmp_path).returncode for _ in range(2)] == [0, 254]
+    scenarios = [entry.load() for entry in collect([tmp_path / "nightly.yaml"])]
+    assert {(scenario.system, scenario.place) for scenario in scenarios} == {("lockd", "docker")}
 
 
 def test_the_suite_has_every_story_and_no_other_tools_workload(tmp_path):

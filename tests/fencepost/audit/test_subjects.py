@@ -1,0 +1,54 @@
+"""An audit accepts what its runs can use, and `verify` recognizes it again."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from cluster import systems
+from cluster.code_identity import Subject
+from cluster.places.docker import node_image
+from fencepost.scenario import release_artefacts, shipped
+from fencepost.scenario.suite_file import SuiteEntry
+from tests.fencepost import everyones_lock
+from tests.fencepost.audit.calm_scenario import CALM
+from tests.fencepost.audit.test_scope import FLOCK
+from tests.fencepost.typed import fencepost
+
+
+@pytest.mark.parametrize(
+    ("image", "place", "runs"),
+    [
+        ("fencepost/lockd", "docker", "fencepost/lockd:latest"),
+        ("fencepost/lockd:1.2", "docker", "fencepost/lockd:1.2"),
+        ("fencepost/lockd:1.2", "local", None),
+        ("redis:7", "docker", None),
+    ],
+)
+def test_lockd_runs_an_image_of_its_own_in_docker(image, place, runs):
+    scenario = SuiteEntry(shipped.scenarios()["mutex-kills"], place, subject=image).load()
+    assert node_image.named_by(systems.create("lockd", None, scenario.server_version)) == runs
+    assert bool(release_artefacts.usable_instead(scenario, Subject("image", image))) == (runs is None)
+
+
+@pytest.mark.parametrize(("program", "used"), [("lockd", True), ("fencepost", False)])
+def test_only_the_program_that_ran_counts_as_tested(tmp_path, program, used):
+    (tmp_path / "calm.yaml").write_text(CALM)
+    subject = "--subject", Path(sys.executable).with_name(program)
+    done = fencepost("audit", "calm.yaml", *subject, "--out", "audit", cwd=tmp_path)
+    assert done.stdout.startswith("warning") is not used
+    verified = fencepost("audit", "verify", "audit", *subject, cwd=tmp_path)
+    assert (verified.returncode, verified.stdout.split()[0]) == ((0, "tested") if used else (1, "subject"))
+
+
+@pytest.mark.slow
+def test_verify_accepts_the_audited_project_until_its_code_changes(tmp_path):
+    (project := tmp_path / "release").mkdir()
+    (project / "pyproject.toml").write_text('[project]\nname = "latch"\nversion = "1"\n')
+    (project / "latch.py").touch()
+    (tmp_path / "flock.py").write_text(f"{FLOCK}    packages = ['./release']\n")
+    (tmp_path / "calm.yaml").write_text("library: flock\nworkload: {steps: [{client: 0, do: acquire}]}\n")
+    everyones_lock.fencepost("audit", "calm.yaml", "--subject", project, "--out", "audit", cwd=tmp_path)
+    for changed, code in (("notes.txt", 0), ("latch.py", 1)):
+        (project / changed).write_text("changed = True")
+        assert fencepost("audit", "verify", tmp_path / "audit", "--subject", project).returncode == code
