@@ -10,6 +10,8 @@ from cluster import systems
 from cluster.places.base import SHAPING
 from fencepost.scenario import Scenario, hosts_file
 
+NO_PROXY = "its nodes exchange their addresses, so no proxy can stand between hosts"
+
 
 def with_limits(scenario: Scenario) -> Scenario:
     """Return the scenario with the capabilities that its hosts, if it has any, rule out. Raises PlaceError."""
@@ -19,7 +21,7 @@ def with_limits(scenario: Scenario) -> Scenario:
 
     reasons = preflight.unavailable(hosts_file.for_scenario(scenario)[: scenario.nodes])
     if getattr(systems.create(scenario.system), "tells_addresses", False):
-        reasons |= dict.fromkeys(SHAPING, "its nodes exchange their addresses, so no proxy can stand between hosts")
+        reasons |= dict.fromkeys(SHAPING, NO_PROXY)
     return replace(scenario, unavailable=reasons)
 
 

@@ -27,8 +27,12 @@ class ShortBudget:
 
     def tested(self, job: Job, test: LockTestResult) -> None:
         """Keep what a finished test has lacked, for the suite's last lines."""
-        if test.needs_s is not None and (suite_s := self._suite_s(job, test.needs_s)) is not None:
-            self._plan.needs_minutes = max(self._plan.needs_minutes, self._advised_minutes, minutes(suite_s))
+        if test.needs_s is None:
+            return
+        if (suite_s := self._suite_s(job, test.needs_s)) is None:
+            self._warn(f"the time was too short for a verdict; give this entry `for: {minutes(test.needs_s)}m`")
+        else:
+            self._plan.needs_minutes = max(self._plan.needs_minutes, minutes(suite_s))
 
     def _suite_s(self, job: Job, needs_s: float) -> float | None:
         """Return the budget whose share for the job is `needs_s`; None if the job's limit is not the suite's."""
@@ -40,4 +44,6 @@ class ShortBudget:
     def _advise(self, suite_s: float) -> None:
         if minutes(suite_s) > self._advised_minutes:
             self._advised_minutes = minutes(suite_s)
-            self._warn(f"the time is probably too short for a verdict; use --for {self._advised_minutes}m")
+            self._warn(
+                f"the time is probably too short for a verdict; a cautious first estimate is --for {self._advised_minutes}m"
+            )

@@ -15,12 +15,15 @@ from fencepost.locktest.clusters import disk_faults, faults
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
+from fencepost.runs.host_turn import NO_PROXY
 
 
 def record(subject: LockUnderTest, plan: Plan | None, omissions: Omissions) -> None:
     """Record each such kind as not tested. The test is incomplete if `-k` selected one."""
-    for row, reason in (*_of_cluster(subject, plan), *_of_clocks(subject, plan), *_of_hosts(subject, plan)):
+    for row, reason in (*_of_cluster(subject, plan), *_of_clocks(subject, plan)):
         omissions.not_supported(row, reason, blocks=bool(subject.spec.only))
+    if plan is not None and subject.base.on_hosts:
+        _record_hosts(subject, plan, omissions)
 
 
 def _of_cluster(subject: LockUnderTest, plan: Plan | None) -> Iterator[tuple[str, str]]:
@@ -43,18 +46,19 @@ def _of_clocks(subject: LockUnderTest, plan: Plan | None) -> Iterator[tuple[str,
         yield from ((row, problem) for row in rows)
 
 
-def _of_hosts(subject: LockUnderTest, plan: Plan | None) -> Iterator[tuple[str, str]]:
-    base = subject.base
-    if plan is None or not base.on_hosts:
-        return
-    if not subject.spec.only:
-        yield faults.CLIENTS_SPLIT, "all clients run on this machine, so none can be cut off together with a host"
-    possible = {one.name for one in plan.planned()}
+def _record_hosts(subject: LockUnderTest, plan: Plan, omissions: Omissions) -> None:
+    """Record what the hosts rule out. Only what better hosts would allow keeps an audit from passing."""
+    base, is_filtered = subject.base, bool(subject.spec.only)
+    if not is_filtered:
+        reason = "all clients run on this machine, so none can be cut off together with a host"
+        omissions.not_tested(faults.CLIENTS_SPLIT, reason)
+    possible = {one.name: one.fault.row for one in plan.planned()}
     for able, reason in base.unavailable.items():
         wanted = Plan(subject, replace(plan.base, unavailable=dict.fromkeys(base.unavailable.keys() - {able}, "")))
-        yield from (
-            (one.fault.row, reason) for one in wanted.planned() if one.name not in possible and plan.selects(one)
-        )
+        omit = omissions.not_tested if reason == NO_PROXY and not is_filtered else omissions.not_supported
+        for row in (one.fault.row for one in wanted.planned() if one.name not in possible and plan.selects(one)):
+            partly = "only some of its cases are possible: " if row in possible.values() else ""
+            omit(row, partly + reason, blocks=is_filtered)
 
 
 def _clock_problem(place: str) -> str | None:

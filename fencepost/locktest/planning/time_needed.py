@@ -62,6 +62,8 @@ def noted_in_search(result: LockTestResult) -> LockTestResult:
 
 def _needing(result: LockTestResult, more_s: float) -> LockTestResult:
     needs_s = round(MARGIN * (result.seconds + more_s))
+    if _listener.get(None) is not None:  # a suite advises on its own --for
+        return replace(result, needs_s=needs_s)
     note = f"the time was too short for a verdict; allow this test {minutes(needs_s)} min"
     return replace(result, needs_s=needs_s, notes=[*result.notes, note])
 

@@ -52,5 +52,7 @@ def test_the_forecast_of_a_test_in_another_process_gives_a_time_for_the_whole_su
     assert 400e9 <= Plan(entries, seed=0, budget_s=suite_s).next(0).entry.budget_ns < 460e9
     budget.tested(job, SimpleNamespace(needs_s=None))
     assert plan.notes() == []
+    budget.tested(job, SimpleNamespace(needs_s=200))
+    assert advised_s(plan.notes()) < [suite_s]
     budget.tested(job, SimpleNamespace(needs_s=400))
     assert advised_s(plan.notes()) == [suite_s]
