@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import gc
+import os
 import signal
 from collections.abc import Generator
 from pathlib import Path
@@ -15,6 +16,9 @@ from hypothesis import HealthCheck, settings
 from tests.slow_groups import GROUPS, group_of, may_contain
 
 pytest_plugins = ["tests.cpu_times"]
+
+# Otherwise the histories of a suite would depend on the date.
+os.environ["FENCEPOST_SUITE_SEED"] = "0"
 
 # What tests share asserts as well, and says as much when that fails.
 pytest.register_assert_rewrite("tests.checker", "tests.cluster", "tests.fencepost", "tests.nemesis")

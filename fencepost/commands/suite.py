@@ -75,7 +75,10 @@ def suite(
     hosts: OnHostsOption = None,
     place: ImpliedPlaceOption = None,
     seed: Annotated[
-        int | None, typer.Option(min=0, help="Seed for the suite's random choices. Default: the date.")
+        int | None,
+        typer.Option(
+            min=0, envvar="FENCEPOST_SUITE_SEED", help="Seed for the suite and its scenarios. Default: the date."
+        ),
     ] = None,
     newest: Annotated[
         bool, typer.Option("--newest", help="Use each library's newest release instead of the scenario's version.")

@@ -27,6 +27,10 @@ def suites() -> Mapping[str, Path]:
     return _named("suites")
 
 
+def is_shipped(file: Path) -> bool:
+    return file.resolve().is_relative_to(_HOME.resolve())
+
+
 def resolve(path: Path) -> Path:
     """Return `path` if it exists, else the shipped file of that name if there is one, else `path`."""
     if path.exists():

@@ -29,7 +29,7 @@ from cluster.quantities import A_DURATION, A_RANGE, format_duration, parse_durat
 from fencepost import scenario as scenarios
 from fencepost.scenario import container_fields, hosts_file, lock_test, release_artefacts, shipped
 from fencepost.scenario.lock_test import LockTestSpec
-from fencepost.scenario.model import NODES_MAX
+from fencepost.scenario.model import NODES_MAX, Expectation
 from fencepost.scenario.reader import for_test, load_for
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
@@ -93,6 +93,8 @@ class SuiteEntry:
     done: frozenset[str] = frozenset()
     #: The hosts file for the place `ssh`. It also moves a scenario there whose nodes would be local processes.
     hosts: str | None = None
+    #: The suite's seed, which is added to that of a scenario unless it is pinned.
+    seed_offset: int = 0
 
     def load(self) -> scenarios.Scenario:
         """Load the scenario and apply the overrides. Raises ScenarioError."""
@@ -111,7 +113,7 @@ class SuiteEntry:
             scenario,
             place=self.place,
             network=self.network,
-            seed=self.seed,
+            seed=self._seed(scenario),
             nodes=self.nodes,
             time_limit_ns=self.time_limit_ns,
             version=self.version,
@@ -123,6 +125,16 @@ class SuiteEntry:
         if scenario.test is not None:
             scenario = replace(scenario, test=replace(scenario.test, earlier=self.earlier, done=self.done))
         return release_artefacts.substituted(container_fields.with_previous(scenario, self.previous), self.subject)
+
+    def _seed(self, scenario: scenarios.Scenario) -> int | None:
+        """Return the seed of this run; None to keep the scenario's."""
+        # An expected bug may need its seed. A test's seed names its cases, which short nights share out.
+        needs_own = scenario.expect != Expectation() or scenario.reproduces or scenario.test
+        if self.seed is not None or needs_own:
+            return self.seed
+        if not shipped.is_shipped(self.file) and open_yaml(self.file, "a scenario").has_field("seed"):
+            return None
+        return (scenario.seed + self.seed_offset) % (SEED_MAX + 1)
 
     def overrides(self) -> dict[str, str]:
         """Describe the overrides, except the seed, by name."""

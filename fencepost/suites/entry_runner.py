@@ -37,7 +37,7 @@ def collect(
 ) -> list[SuiteEntry]:
     """Expand scenario files, suite files and directories into entries, in order.
 
-    The seed selects one of each suite's `planted` scenarios, which have a deliberate bug. `network` overrides every
+    The seed varies those of the scenarios, and selects one of each suite's `planted` ones. `network` overrides every
     entry's network, and `hosts` the hosts file of the others. Raises UserError, and ScenarioError for an invalid suite
     or hosts file.
     """
@@ -61,7 +61,7 @@ def collect(
         entries = [
             one if one.planted and not one.hosts else replace(one, hosts=os.path.abspath(hosts)) for one in entries
         ]
-    return entries if network is None else [replace(one, network=network) for one in entries]
+    return [replace(one, seed_offset=seed, network=network or one.network) for one in entries]
 
 
 def title(paths: Sequence[Path]) -> str:
