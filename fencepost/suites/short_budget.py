@@ -45,5 +45,5 @@ class ShortBudget:
         if minutes(suite_s) > self._advised_minutes:
             self._advised_minutes = minutes(suite_s)
             self._warn(
-                f"the time is probably too short for a verdict; a cautious first estimate is --for {self._advised_minutes}m"
+                f"the time is probably too short for a verdict; a first estimate is --for {self._advised_minutes}m"
             )

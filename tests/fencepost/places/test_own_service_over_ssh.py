@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster.places import leftovers
-from cluster.places.base import Capability
+from cluster.places.base import SHAPING, Capability
 from cluster.places.ssh import cleanup_records
 from fencepost.exits import Exit
 from fencepost.fuzzing import dispatch
@@ -17,6 +17,7 @@ from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning import machine_gaps
+from fencepost.runs.host_turn import NO_PROXY
 from fencepost.scenario import load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
@@ -122,7 +123,8 @@ def test_a_cluster_on_hosts_gets_the_cases_and_the_search_of_a_users_own_service
 
     (with_root, always_left_out), (without, left_out) = planned({}), planned({Capability.CUT_LINKS: "no root"})
     assert with_root > without
-    assert left_out - always_left_out >= with_root - without
+    assert left_out >= with_root - without
+    assert always_left_out == planned(dict.fromkeys(SHAPING, NO_PROXY))[1] == set(), "no audit could pass"
 
 
 def test_hosts_move_the_entries_of_a_suite_that_name_no_other_place():

@@ -253,7 +253,7 @@ def test_the_nightly_job_builds_the_image_before_the_suite(world, monkeypatch, p
     )
     lines = [one if isinstance(one, str) else one["run"] for one in steps if isinstance(one, str) or "run" in one]
     installed = next(place for place, line in enumerate(lines) if "pip install" in line)
-    builds = [line for line in lines[installed + 1 : -1] if "store/findings" not in line]
+    builds = [line for line in lines[installed + 1 : -1] if "store/findings" not in line and " audit " not in line]
     assert all(("image.revision=" in line) is line.startswith("docker") for line in builds)
     assert [line.partition(" --label")[0] for line in builds] == ([command] if command else [])
     assert any("tinylock:dev" in note for note in notes) is not Path("Dockerfile").exists()
