@@ -148,7 +148,10 @@ class Interpreter:
         timeout_s: float | None = None,
         complain: Callable[[str], object] = logger.warning,
         lanes: int = 1,
+        keepers: int = 0,
     ) -> None:
+        self.all_threads = range(threads)
+        self._keepers = keepers
         self._clients = threads
         self._lost: set[int] = set()  # notices that are not recorded yet
         self._connect = connect
@@ -210,7 +213,8 @@ class Interpreter:
 
     @property
     def threads(self) -> Sequence[int]:
-        return range(self._clients)
+        """The clients that faults may choose. The keepers, which come last, must keep their locks."""
+        return range(self._clients - self._keepers)
 
     def _lanes(self, clients: Collection[int]) -> list[int]:
         """Return the interpreter threads of these clients, including those for extra threads and forked children."""
@@ -218,7 +222,7 @@ class Interpreter:
 
     def holding(self) -> Collection[int]:
         """Return the clients that believe that they hold a lock: it was granted, and no release has begun."""
-        return {thread % self._clients for thread in self._holding}
+        return {thread % self._clients for thread in self._holding}.intersection(self.threads)
 
     def frozen(self) -> Collection[int]:
         return self._dispatcher.frozen

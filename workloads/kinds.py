@@ -124,16 +124,18 @@ def build(
     notify: Notify | None = None,
     has_objects: bool = False,
     observer: StepObserver | None = None,
+    more_keys: Sequence[str] = (),
 ) -> Workload:
     """Build the workload of `spec` for `spec.clients` threads. Every random choice derives from `seed`.
 
     With `gives_back`, clients release their locks at the time limit. Otherwise the final phase must outlast their
-    leases. `has_objects` says that the clients are a library's, with lock objects.
+    leases. `has_objects` says that the clients are a library's, with lock objects. The final phase also takes
+    `more_keys`.
     """
     kind = _KINDS[spec.kind]
     root = Seed(seed).split("workload")
     threads = range(spec.clients)
-    final = partial(recovery, spec, longest_ms=longest_lease_ms(spec))
+    final = partial(recovery, spec, longest_ms=longest_lease_ms(spec), more_keys=more_keys)
     if kind.behaviour is None and spec.steps is None:
         return Workload(steady.Steady(spec, seed, time_limit_ns), final)
 

@@ -127,6 +127,9 @@ class WorkloadSpec:
     host_names: bool = False
     #: How many clients, the last ones, take random turns beside the steps.
     load: int = 0
+    #: How many further clients hold locks across the faults. None: as `fencepost.scenario.keepers` decides, which a
+    #: written scenario then states.
+    keepers: int | None = field(default=0, compare=False)
 
     def background(self) -> WorkloadSpec:
         """Return the workload of the `load` clients. Their keys differ from those of the steps."""

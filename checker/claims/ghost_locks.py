@@ -1,4 +1,4 @@
-"""The claim `ghosts`: once the faults are healed and the clients have finished, every key can be acquired.
+"""The claim `ghosts`: once the faults are healed and the clients have finished, the workload's keys can be acquired.
 
 The final phase acquires each key once more, waiting for the longest lease plus a margin. If even that fails, the key is
 blocked by a ghost: a grant that its client never learned of, or one that never ends.
@@ -34,6 +34,8 @@ from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "ghosts"
+#: The `step` of a keeper's acquires. A keeper uses each key once, with a lease that the final phase does not outlast.
+KEEPER = "(keeper)"
 #: Why a key is exempt whose first lease has ended.
 KEPT = "key renewed or kept alive until the end"
 
@@ -69,6 +71,8 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
     exempted: Counter[str] = Counter()
     untried: list[str] = []
     for key, operations in history.by_key.items():
+        if operations[0].value.get("step") == KEEPER:
+            continue
         acquires = [operation for operation in operations if operation.f == "acquire" and operation.index > start]
         if not acquires:
             untried.append(repr(key))

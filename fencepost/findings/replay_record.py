@@ -41,6 +41,8 @@ class Tally:
 def story_id(story: Scenario) -> str:
     """Return a digest of what a replay does, whichever code it runs on."""
     fields = to_plain(story)
+    if fields.get("workload", {}).get("keepers") == 0:  # stored digests are older than this field
+        del fields["workload"]["keepers"]
     plot = json.dumps([fields.get(name) for name in _PLOT], sort_keys=True, default=str)
     return hashlib.sha256(plot.encode()).hexdigest()[:12]
 

@@ -19,7 +19,7 @@ from fencepost.runs import floods
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.time_budgets import LIBRARY_BUDGET_S, PhaseError, bounded
 from fencepost.runs.witness import assembly
-from fencepost.scenario import Scenario, adapters, fault_plan, story
+from fencepost.scenario import Scenario, adapters, fault_plan, keepers, story
 from fencepost.scenario.model import addresses as addresses_of
 from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
 from nemesis.faults.clients import client_name
@@ -110,10 +110,11 @@ class LibraryProvider(ClientProvider):
 
     async def start(self, hosts: Place | None, directory: Directory | None = None) -> None:
         nodes, workload = client_nodes(self._system, self._scenario.node_names()), self._scenario.workload
-        servers, lease_s, access = {}, workload.lease_ms / 1000, access_of(self._system)
+        servers, access = {}, access_of(self._system)
         labels = () if directory is None else (*directory.nodes, *directory.others)
         ids = dict(zip(self._scenario.node_names(), places.node_names(self._scenario.nodes), strict=True))
-        threads = list(range(workload.clients))
+        threads = list(range(keepers.all_clients(self._scenario)))
+        kept = keepers.plan(self._scenario)
 
         def one_for_each_node() -> dict[str, str]:
             added = range(len(threads), len(threads) + len(nodes))
@@ -128,6 +129,7 @@ class LibraryProvider(ClientProvider):
         for thread in threads:
             addresses = {node: self._route(thread, node) for node in nodes}
             routes = {name: self._route(thread, name) for name in labels}
+            lease_s = (kept.lease_ms if kept and thread in kept.holders else workload.lease_ms) / 1000
             servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, lease_s, access, routes, ids)
         starting = self.processes.start(servers, hosts, directory, addresses_of(self._scenario.outside))
         await bounded(starting, LIBRARY_BUDGET_S, "the client processes did not start")

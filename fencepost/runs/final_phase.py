@@ -32,6 +32,7 @@ from typing import Any
 
 from checker import Promises
 from checker.bounds import FAILURES_MIN
+from checker.claims.ghost_locks import KEEPER
 from checker.claims.reacquire_after_heal import patience_ns
 from checker.claims.waits import NO_RECOVERY, has_worked
 from checker.error_reasons import Reason
@@ -44,7 +45,7 @@ from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
 from fencepost.runs.running_leases import RunningLeases
 from fencepost.runs.service_check import ServiceCheck
-from fencepost.scenario import Scenario, adapters
+from fencepost.scenario import Scenario, adapters, keepers
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
 from workloads.behaviours import steady
@@ -114,6 +115,7 @@ class FinalPhase:
         awaits_expiry: bool = True,
     ) -> None:
         self._spec = scenario.workload
+        self._clients = keepers.all_clients(scenario)
         self._nodes = scenario.nodes
         self._promises = adapters.promises(scenario) or Promises()
         self._record = record
@@ -176,7 +178,7 @@ class FinalPhase:
             else:
                 self._observe(operation_of(event.process, self._invokes.pop(event.process), event), event)
         elif isinstance(event.process, int) and event.f in self._spec.asks and event.type != "invoke":
-            self._answered[event.process % self._spec.clients, event.f] = has_worked(event)
+            self._answered[event.process % self._clients, event.f] = has_worked(event)
         elif event.f == WITNESS and event.key in self._last_acquire:
             self._orphan(self._last_acquire[event.key])  # a witness may leave an entry that has to expire
         return event
@@ -184,7 +186,7 @@ class FinalPhase:
     def _observe(self, call: Operation, answer: Event) -> None:
         if call.outcome == "ok":
             self._worked.add(call.f)
-            self._served.add(call.process % self._spec.clients)
+            self._served.add(call.process % self._clients)
             self._silence_ns = max(self._silence_ns, answer.time - self._succeeded_ns)
             self._succeeded_ns = answer.time
         else:
@@ -290,7 +292,8 @@ class FinalPhase:
         if self._spec.kind == steady.KIND:
             return [self._spec.key_names()[0]]
         abandoned = set(self._spec.key_names()[self._spec.keys :])
-        keys = sorted(self._last_acquire.keys() - abandoned)
+        kept = {key for key, call in self._last_acquire.items() if call.value.get("step") == KEEPER}
+        keys = sorted(self._last_acquire.keys() - abandoned - kept)
         # No fault is aimed at the key with which a client only opened its connection.
         return [key for key in keys if not str(self._last_acquire[key].value.get("step")).startswith(WARM_UP)] or keys
 
@@ -308,7 +311,7 @@ class FinalPhase:
         keys = sorted(questions | (self._refused - may_be_held))[: len(threads)]
         if keys and self._spec.lease_ms <= kinds.OUTLASTED_MS_MAX:
             # The damage may lie only on the node that refused.
-            askers = {key: self._last_acquire[key].process % self._spec.clients for key in keys}
+            askers = {key: self._last_acquire[key].process % self._clients for key in keys}
             same = {key: thread for key, thread in askers.items() if thread in threads}
             await self._demand(clients, _assign_keys(keys, threads, 0) | same)
 
@@ -351,9 +354,7 @@ class FinalPhase:
             caller: dict[str, Any] = {name: grant.value[name] for name in ("thread", "child") if name in grant.value}
             release = Step("release", grant.key, {**(names(grant.completion) or {}), **caller})
             await clients.run(
-                per_thread_steps(
-                    [(grant.process % (self._spec.clients * script_thread_mapping.count(self._spec)), release)]
-                )
+                per_thread_steps([(grant.process % (self._clients * script_thread_mapping.count(self._spec)), release)])
             )
 
     async def _round(self, clients: Interpreter, takers: Mapping[str, int], *, released: bool = True) -> bool:

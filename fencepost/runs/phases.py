@@ -33,7 +33,7 @@ from fencepost.runs.results import node_evidence
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, stop_budget_s
 from fencepost.runs.workload_phases import Record, RecordedPhases
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, keepers
 from nemesis.fault_ledger import Ledger
 from nemesis.spec import FaultSpec
 
@@ -115,7 +115,7 @@ class Run:
                 record(one.process, one.type, one.f, key=one.key, value=one.value, error=one.error, node=one.node)
             processes = self.service.clients.processes
             if self.service.entries is not None and processes is not None:
-                record = self.service.entries.recording(record, processes, self._scenario.workload.clients)
+                record = self.service.entries.recording(record, processes, keepers.all_clients(self._scenario))
             recording = RecordedPhases(
                 self._scenario,
                 self.service,

@@ -10,7 +10,7 @@ from cluster.quantities import format_duration
 from cluster.systems import GENERIC
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import analysis
-from fencepost.scenario import Scenario, adapters, fault_plan, story, story_order
+from fencepost.scenario import Scenario, adapters, fault_plan, keepers, story, story_order
 from fencepost.terminal_escaping import indented
 from nemesis.schedule import PlannedFault
 
@@ -25,6 +25,8 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
     load = f"up to {workload.rate:g}/s"
     if workload.steps is not None:
         load = f"{counted(len(workload.steps), 'step')}, lease {workload.lease_ms / 1000:g}s"
+    if count := keepers.count(scenario):
+        load += f"; {count} keepers test locks held across faults"
     system = "your service" if scenario.system == GENERIC else scenario.system
     lines = [
         ("seed", str(scenario.seed)),

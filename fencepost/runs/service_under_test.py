@@ -48,7 +48,7 @@ from fencepost.runs.time_budgets import (
     start_budget_s,
     stop_budget_s,
 )
-from fencepost.scenario import Scenario, adapters, container_fields, credentials, fault_plan, hosts_file
+from fencepost.scenario import Scenario, adapters, container_fields, credentials, fault_plan, hosts_file, keepers
 from fencepost.scenario.model import addresses
 from nemesis.faults.clients import client_name
 from nemesis.kinds import LOSE_REPLY
@@ -171,7 +171,8 @@ class Service:
             nodes = {node: self.client_address(node) for node in self.place.nodes}
             workload = self._scenario.workload
             decrypted = recording_proxies.decrypted_nodes(self._scenario, self.system)
-            await self.wiretap.open(workload.clients, {**nodes, **self._others}, workload.latency_ms, decrypted)
+            clients = keepers.all_clients(self._scenario)
+            await self.wiretap.open(clients, {**nodes, **self._others}, workload.latency_ms, decrypted)
         if self.clients.processes is not None:
             self.clients.processes.proxies = self.wiretap.listeners()
             if self.clients.processes.traces:

@@ -13,6 +13,7 @@ from fencepost.runs import final_phase
 from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_QUORUM, RECOVERY_NS
 from workloads import kinds
+from workloads.keepers import CONCLUSION_NS
 
 START_BUDGET_S = 30.0
 READY_BUDGET_S = 30.0
@@ -90,6 +91,7 @@ def budget_s(scenario: Scenario) -> float:
     place = start_budget_s(scenario) + 2 * stop_budget_s(scenario)
     phases = LIBRARY_BUDGET_S + ready_budget_s(scenario) + HEAL_BUDGET_S + COUNTERS_BUDGET_S
     phases += first_grant_budget_s(scenario) + recovery_budget_s(scenario)
+    phases += CONCLUSION_NS / 1e9 + SLACK_S
     if scenario.recovery == RECOVER_QUORUM:
         phases += recovery_budget_s(scenario) + SLACK_S
     return place + phases + main_budget_s(scenario) + final_budget_s(scenario) + 3 * DRAIN_S + 6 * SLACK_S

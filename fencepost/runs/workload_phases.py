@@ -38,7 +38,7 @@ from fencepost.runs.time_budgets import (
 from fencepost.runs.walk_driver import WalkDriver
 from fencepost.runs.witness import assembly
 from fencepost.runs.witness.witness import Witness
-from fencepost.scenario import Scenario, adapters, fault_plan, story
+from fencepost.scenario import Scenario, adapters, fault_plan, keepers, story
 from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.cluster_monitor import Monitor
 from nemesis.exit_watcher import ExitWatcher
@@ -53,6 +53,7 @@ from nemesis.spec import FaultSpec
 from nemesis.step_signals import Signals
 from workloads import kinds, script_thread_mapping
 from workloads.interpreter import HarnessError, Interpreter
+from workloads.keepers import Keepers
 from workloads.scripted_steps import SIGNAL
 
 #: How long a failed story waits for its nodes, whose states may explain the failure.
@@ -100,6 +101,7 @@ class RecordedPhases:
         signals = Signals(self._signal)
         # In simulated time, waiting for a lease to expire costs nothing.
         real = places.loop_factory(scenario.place) is None
+        kept = keepers.plan(scenario)
         self._workload = kinds.build(
             scenario.workload,
             scenario.seed,
@@ -108,6 +110,7 @@ class RecordedPhases:
             notify=signals.from_step,
             has_objects=service.clients.processes is not None,
             observer=self._narrator,
+            more_keys=kept.abandoned if kept else (),
         )
         if self._walk is not None:
             self._walk.direct(self._workload.main, earlier)
@@ -123,7 +126,8 @@ class RecordedPhases:
         self._clients = Interpreter(
             connect=service.connect,
             nodes=client_nodes(place.system, place.nodes),
-            threads=scenario.workload.clients,
+            threads=keepers.all_clients(scenario),
+            keepers=keepers.count(scenario),
             lanes=script_thread_mapping.count(scenario.workload),
             record=record if self._rounds is None else self._rounds.record,
             clock=clock,
@@ -132,6 +136,10 @@ class RecordedPhases:
             timeout_s=service.clients.call_timeout_s,
             complain=service.contract.note,
         )
+        self._clock = clock
+        self._keepers: Keepers | None = None
+        if kept is not None:
+            self._keepers = Keepers(self._workload.main, scenario.workload, kept, scenario.seed, self._clients.node)
         self._nemesis = Nemesis(
             place,
             plan,
@@ -202,8 +210,10 @@ class RecordedPhases:
                 await self._served_by(place.nodes, briefly=True)
             elif self._continuing:
                 await self._recovery()
+            if self._continuing and self._keepers is not None:
+                await self._unless_stopped(self._clients.run(self._keepers.conclusion(self._serving, self._clock())))
             if self._continuing and self._witness is not None:
-                await self._unless_stopped(self._witness.conclude(self._served_clients()))
+                await self._unless_stopped(self._witness.conclude(self._served(self._clients.all_threads)))
                 has_failed = self._story_failed
             if self._continuing and not has_failed:
                 await self._final()
@@ -238,6 +248,8 @@ class RecordedPhases:
             follower.see(event)
         if self._witness is not None:
             self._witness.see(event)
+        if self._keepers is not None:
+            self._keepers.see_fault(event)
         return event
 
     def _client_exited(self, client: str, account: str) -> None:
@@ -283,7 +295,7 @@ class RecordedPhases:
         if not self._undisturbed:  # dozens of such runs share a log, in which the line would not say whose it is
             logger.info("phase %s", name)
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
-        sizes = {"clients": self._scenario.workload.clients, "nodes": len(self._place.nodes)} if name == "main" else {}
+        sizes = {"clients": len(self._clients.all_threads), "nodes": len(self._place.nodes)} if name == "main" else {}
         self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **sizes})
 
     async def _main(self) -> None:
@@ -294,7 +306,7 @@ class RecordedPhases:
             self._nemesis.on_outlasted = self._narrator.outlasted
         director, steps = self._director, self._scenario.workload.steps
         main = self._workload.main if director is None or steps is None else director.stage
-        load = asyncio.create_task(self._clients.run(main), name="clients")
+        load = asyncio.create_task(self._clients.run(self._keepers or main), name="clients")
         driver = None if self._walk is None else partial(self._walk.run, self._nemesis, self._signal, self._provider)
         chaos = asyncio.create_task(self._nemesis.run(driver if director is None else director.run), name="nemesis")
         steps = steps or () if director is None else ()
@@ -395,25 +407,25 @@ class RecordedPhases:
             self._record(NEMESIS, "info", "ready", value=value)
         self._serving = [node for node in nodes if node not in ready.missing]
 
-    def _served_clients(self) -> list[int]:
-        return [thread for thread in self._clients.threads if self._clients.node(thread) in self._serving]
+    def _served(self, threads: Sequence[int]) -> list[int]:
+        return [thread for thread in threads if self._clients.node(thread) in self._serving]
 
     async def _unless_stopped(self, work: Coroutine[Any, Any, None]) -> None:
-        """Await the witness's work, each call of which is bounded, or cancel it when the run is stopped."""
-        task = asyncio.create_task(work, name="witness")
+        """Await the bounded work of the witness or the keepers, or cancel it when the run is stopped."""
+        task = asyncio.create_task(work, name="clients")
         stop = asyncio.create_task(self._until_stopped())
         try:
             await asyncio.wait({task, stop}, return_when=asyncio.FIRST_COMPLETED)
         finally:
             stop.cancel()
             task.cancel()
-            await self._end_of(task, DRAIN_S + SLACK_S, "the witness did not finish")
+            await self._end_of(task, DRAIN_S + SLACK_S, "the clients did not finish")
 
     async def _final(self) -> None:
         self._phase("final")
         for proxy in self._wiretap.proxies.values():  # clients now take turns, so there is no race to widen
             proxy.end_latency()
-        threads = self._served_clients()
+        threads = self._served(self._clients.threads)
         if not threads:
             return  # no node is serving
         if self._director is None:

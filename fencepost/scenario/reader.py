@@ -429,7 +429,15 @@ def _scenario(root: Item, path: Path) -> Scenario:
         roles=roles,
         repeat=fields.get("repeat", lambda item: item.integer(1, ROUNDS_MAX), 1),
     )
+    if workload.keepers is None and (_is_replay(scenario, path) or story.is_story(scenario)):
+        scenario = replace(scenario, workload=replace(scenario.workload, keepers=0))
     return cluster.applied_to(replace(scenario, time_limit_ns=time_limit_ns or story.time_limit_ns(scenario)))
+
+
+def _is_replay(scenario: Scenario, path: Path) -> bool:
+    """Return whether a run wrote the file. It then had only the keepers that it states."""
+    is_repro = scenario.reproduces is not None or path == RunFolder(path.parent).repro
+    return is_repro or adapters.replayed_directory(scenario) is not None
 
 
 def _python(item: Item, library: str | None) -> str:

@@ -19,7 +19,7 @@ from fencepost.scenario.steps import USAGE_FIELDS as USAGE_FIELDS
 from fencepost.scenario.steps import VALUE_FIELDS as VALUE_FIELDS
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import COUNT_MAX
-from fencepost.scenario.syntax.yaml_document import Item, one_of
+from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of
 from nemesis.spec import FaultSpec
 from workloads import kinds
 from workloads.behaviours import steady
@@ -45,6 +45,7 @@ WORKLOAD_FIELDS = (
     "shared",
     "steps",
     "load",
+    "keepers",
     "prefix",
     "wire",
     "latency",
@@ -104,6 +105,7 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
         steps=steps,
         load=load,
+        keepers=fields.get("keepers", lambda item: _keepers(item, steps), 0 if steps is not None else None),
         prefix=fields.get("prefix", value_parsers.text("a prefix for every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
         host_names=fields.get("host_names", Item.boolean, False),
@@ -159,6 +161,15 @@ def script_time_limit_ns(spec: WorkloadSpec, faults: Sequence[FaultSpec]) -> int
         turn_ns = (wait_ms + spec.timeout_ms) * NS_PER_MS + step.retry_ns + step.within_ns + 2 * step.hold_ns
         total_ns += step.at_ns + turn_ns * (step.turns or 1)
     return min(total_ns, value_parsers.TIME_LIMIT_NS_MAX)
+
+
+def _keepers(item: Item, steps: Sequence[Step] | None) -> int:
+    count = item.integer(0, CLIENTS_MAX)
+    if count and steps is not None:
+        raise InvalidValueError("keepers beside `steps` or `load`", "no `keepers`: a story holds its own locks")
+    if count == 1:
+        raise InvalidValueError(item.found(), "0, or at least 2: a holder and a rival")
+    return count
 
 
 def _count(item: Item) -> int:

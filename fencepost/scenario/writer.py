@@ -21,7 +21,7 @@ from cluster.quantities import (
 )
 from cluster.registry import UnknownNameError
 from cluster.trigger_spec import Trigger
-from fencepost.scenario import adapters, container_fields, container_replay, lock_test
+from fencepost.scenario import adapters, container_fields, container_replay, keepers, lock_test
 from fencepost.scenario.model import (
     OVERTAKING_NS,
     PROGRESS_NS,
@@ -94,7 +94,7 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         "time_limit": format_duration(scenario.time_limit_ns),
         "assumptions": _assumptions(scenario),
         **_given(roles=dict(scenario.roles), repeat=scenario.repeat > 1 and scenario.repeat),
-        "workload": plain_workload(scenario.workload),
+        "workload": plain_workload(scenario.workload) | plain_keepers(scenario),
         "nemesis": [_fault(spec) for spec in scenario.nemesis],
         **({} if scenario.recovery == RECOVER_ALL else {"recovery": scenario.recovery}),
         "checks": list(scenario.checks),
@@ -172,6 +172,12 @@ def _simulation(odd: SimulationOptions) -> dict[str, Any]:
         "batch": format_duration(odd.batch_ms * NS_PER_MS) if odd.batch_ms else None,
     }
     return {name: value for name, value in values.items() if value is not None}
+
+
+def plain_keepers(scenario: Scenario) -> dict[str, int]:
+    """Return the field `keepers`, unless the scenario has none with or without it."""
+    count = keepers.count(scenario)
+    return {"keepers": count} if count or keepers.usual_count(scenario) else {}
 
 
 def plain_workload(spec: WorkloadSpec) -> dict[str, Any]:

@@ -8,10 +8,11 @@ from dataclasses import replace
 from itertools import combinations
 from typing import TypeVar
 
+from checker.claims.ghost_locks import KEEPER
 from checker.history import NEMESIS, Event
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost.fuzzing.simulated.simulated_run import SimulatedRun
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, keepers
 from fencepost.scenario.story import is_story
 from nemesis.spec import FOR_NS_MIN, FaultSpec, first_start_ns
 from workloads.scripted_steps import ACTIONS
@@ -276,8 +277,11 @@ def made_explicit(run: SimulatedRun) -> Iterator[Scenario]:
     scenario = run.scenario
     if scenario.workload.steps is None:
         for grain_ns in (MS, 1_000):
-            steps = steps_of(run.events, scenario.workload.clients, grain_ns)
+            clients = keepers.all_clients(scenario)
+            steps = steps_of(run.events, clients, grain_ns)
             workload = replace(scenario.workload, steps=steps, operations=None, overrun=0.0, reads=0.0)
+            if keepers.count(scenario):
+                workload = replace(workload, clients=clients, keepers=0, keys=len({step.key for step in steps}))
             yield replace(scenario, workload=workload)
 
 
@@ -306,6 +310,8 @@ def steps_of(events: Sequence[Event], clients: int, grain_ns: int) -> tuple[Step
             continue
         assert isinstance(event.process, int)
         value = dict(event.value or {})
+        if value.get("step") == KEEPER:
+            del value["step"]
         name = names.get(event.index)
         if name is not None:
             value.pop("abandon_ms", None)  # the reply came first, so it was not abandoned

@@ -1,4 +1,4 @@
-"""Remembers what the recent keys of the workload `steady` must be, and when to ask the cluster about each.
+"""Remembers what the recent keys of `steady` or the keepers must be, and when to ask the cluster about each.
 
 Damage often lies on one node, and shows only once that node leads or serves again. A question may also repair it: on a
 replica that has lost a grant, even a refused acquire can take the key. So each key first rests for a random number of
@@ -87,6 +87,10 @@ class KeyLedger:
 
     def note_refusal(self, key: str, node: str) -> None:
         self._doubted.get(key, set()).discard(node)
+
+    def doubted(self, key: str) -> set[str]:
+        """Return the nodes that have not refused a held key since they were away or crashed."""
+        return self._doubted[key]
 
     def nodes_to_ask(self, key: str, serving: Sequence[str]) -> Sequence[str]:
         """Return the nodes through which to ask for a held key.

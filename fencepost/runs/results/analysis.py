@@ -14,7 +14,7 @@ from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.scenario import Scenario, story, suite_file
+from fencepost.scenario import Scenario, keepers, story, suite_file
 
 logger = logging.getLogger(__name__)
 
@@ -74,7 +74,7 @@ def run_info(outcome: Outcome) -> report.RunInfo:
         "nodes": str(scenario.nodes),
         "seed": str(scenario.seed),
         "workload": scenario.workload.kind,
-        "clients": str(scenario.workload.clients),
+        "clients": str(keepers.all_clients(scenario)),
         "keys": str(scenario.workload.keys),
         **({"lease": f"{scenario.workload.lease_ms / 1000:g} s"} if leased else {}),
         "clock error": f"{scenario.clock_error:.3g}",

@@ -19,7 +19,7 @@ from cluster.systems.server import reports_leader
 from cluster.wire import log
 from fencepost.runs.results import grant_writes
 from fencepost.runs.results.record import Rules
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, keepers
 from nemesis.faults.clients import client_name
 from workloads.behaviours import steady
 
@@ -49,7 +49,7 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         across_keys=walks or is_steady,
         must_serve=tuple(step.id for step in scenario.workload.steps or () if step.must_serve and step.id),
         plan=checker.Plan(
-            clients=scenario.workload.clients,
+            clients=keepers.all_clients(scenario),
             scripted=scenario.workload.steps is not None,
             faults=tuple(dict.fromkeys(spec.fault for spec in scenario.nemesis)),
         ),

@@ -76,7 +76,7 @@ class ControlLocks:
         self._doubted: set[Owner] = set()
         #: The keys of the control locks that were found gone.
         self._spent: set[str] = set()
-        self._lanes = {Owner(client): _Lane(client) for client in clients.threads}
+        self._lanes = {Owner(client): _Lane(client) for client in clients.all_threads}
         #: The threads that must start no call of the workload.
         self.borrowed: set[int] = set()
 

@@ -145,7 +145,7 @@ class Witness:
                 self._completed(operation_of(event.process, self._invokes.pop(event.process), event), event)
 
     def _completed(self, call: Operation, completion: Event) -> None:
-        thread = call.process % (len(self._clients.threads) * self._lanes)
+        thread = call.process % (len(self._clients.all_threads) * self._lanes)
         holds = self._holds.get(call.key, [])
         if call.f == "release":
             if (released := self._hold_of(call.key, call.value)) is not None:
@@ -260,7 +260,7 @@ class Witness:
         return next((hold for hold in self._holds.get(key or "", ()) if hold.names.get("grant") == number), None)
 
     def _client(self, thread: int) -> int:
-        return thread % len(self._clients.threads)
+        return thread % len(self._clients.all_threads)
 
     def _start(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
         task = asyncio.create_task(work, name="witness")

@@ -1,0 +1,62 @@
+"""Decides which keepers (`workloads.keepers`) a scenario has. They are numbered after the workload's clients."""
+
+from __future__ import annotations
+
+from checker import Promises
+from checker.claims import sole_holder
+from checker.faults.exemptions import lifetime_ns
+from cluster.quantities import NS_PER_MS
+from fencepost.scenario import adapters, fault_plan
+from fencepost.scenario.model import Scenario
+from nemesis.kinds import KINDS, TargetType
+from workloads import kinds
+from workloads.behaviours import steady
+from workloads.keepers import KeeperPlan
+
+#: They use different nodes, so a fault that ends one's session spares the other's.
+HOLDERS = 2
+#: The shortest lease of a kept lock. It must outlast a failover, whatever lease the workload has.
+LEASE_MS = 60_000
+#: These faults choose among the workload's clients, and reach no kept lock.
+_AIMED_AT_CLIENTS = {name for name, kind in KINDS.items() if kind.aims is TargetType.CLIENTS}
+
+
+def usual_count(scenario: Scenario) -> int:
+    """Return the number of keepers of a new scenario without the field."""
+    workload = scenario.workload
+    if workload.steps is not None or workload.kind == steady.KIND:  # these keep their own locks
+        return 0
+    if scenario.place == "sim" or scenario.system == "files":  # seeds keep their histories; files have no server
+        return 0
+    if all(spec.fault in _AIMED_AT_CLIENTS for spec in scenario.nemesis):
+        return 0
+    promises = adapters.promises(scenario) or Promises()
+    if sole_holder.CLAIM in scenario.checks and promises.lease != "ends":  # it assumes that no hold outlasts a session
+        return 0
+    return scenario.nodes + max(HOLDERS, min(promises.permits, workload.clients))
+
+
+def count(scenario: Scenario) -> int:
+    workload = scenario.workload
+    return usual_count(scenario) if workload.keepers is None or workload.steps is not None else workload.keepers
+
+
+def all_clients(scenario: Scenario) -> int:
+    """Return the number of clients with the keepers. A process number modulo this is its client."""
+    return scenario.workload.clients + count(scenario)
+
+
+def plan(scenario: Scenario) -> KeeperPlan | None:
+    """Return what the keepers do; None if there are none."""
+    workload = scenario.workload
+    threads = range(workload.clients, all_clients(scenario))
+    if not threads:
+        return None
+    promises = adapters.promises(scenario) or Promises()
+    holders = max(1, len(threads) - scenario.nodes)
+    longest_ns = max((spec.for_ns for spec in fault_plan.faults(scenario)), default=0)
+    lease_ms = max(LEASE_MS, workload.lease_ms, 3 * longest_ns // NS_PER_MS)
+    expires = promises.lease != "never" and kinds.longest_lease_ms(workload) > 0
+    in_time = lifetime_ns(promises, workload.lease_ms * NS_PER_MS) <= scenario.time_limit_ns
+    abandoned = (f"{workload.prefix}abandoned",) if expires and in_time else ()
+    return KeeperPlan(threads[:holders], threads[holders:], lease_ms, abandoned, promises)
