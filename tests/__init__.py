@@ -11,6 +11,7 @@ test_slow_groups   every slow test is in a group
 What several suites use lies here at the top:
 
 conftest           what holds for all tests
+decisions          what the rules decide about each recording; compares or rewrites `decisions.txt`
 fast               the tests that need no servers, containers or browser, as pytest arguments
 slow_groups        the slow tests by area
 sampling           runs the first parameters of a test in `make test`, and the rest as slow tests
