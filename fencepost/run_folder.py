@@ -51,6 +51,12 @@ class RunFolder(msgspec.Struct, frozen=True):
             path.write_bytes(content)
 
     @property
+    def in_store(self) -> str:
+        """Its path within its store, which for a case begins with that of its test."""
+        is_case = self.path.parent.name == "cases" and RunFolder(self.path.parent.parent).is_run()
+        return "/".join(self.path.parts[-4 if is_case else -2 :])
+
+    @property
     def history(self) -> Path:
         return self.path / "history.jsonl"
 
@@ -62,6 +68,11 @@ class RunFolder(msgspec.Struct, frozen=True):
     def cases(self) -> Path:
         """The directory with the run directories of a `fencepost test`."""
         return self.path / "cases"
+
+    @property
+    def test(self) -> Path:
+        """The result of a test or a search. Other runs have none."""
+        return self.path / "test.json"
 
     @property
     def results(self) -> Path:

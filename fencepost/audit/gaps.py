@@ -19,7 +19,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.stored_results import results_of
-from fencepost.suites import lock_test_failures
+from fencepost.suites import entry_tests
 from nemesis import kinds
 
 #: Kinds that do the same to a client, and differ only in whether they are aimed at it or at its server.
@@ -128,7 +128,7 @@ def _injected_kinds(entry: Entry) -> set[str]:
     if entry.folder is None:
         return set()
     run, found = StoredRun(RunFolder(entry.folder)), set[str]()
-    if (test := lock_test_failures.test_of(entry)) is not None and test.search is not None:
+    if (test := entry_tests.test_of(entry)) is not None and test.search is not None:
         found.update(test.search.faults)  # a search deletes most of its periods
     for one in (run, *run.cases):
         with contextlib.suppress(HistoryError):  # a test has no history of its own

@@ -18,7 +18,7 @@ from fencepost.locktest.results.result import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import lock_test_failures, sanity_checks, tolerance
+from fencepost.suites import entry_tests, sanity_checks, tolerance
 from fencepost.suites.summary import violated
 
 #: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.
@@ -59,7 +59,7 @@ class AuditedRun:
     def repro_of(self, bug_id: str | None) -> Path:
         """Return the file that replays one of the run's bugs."""
         assert self.entry.folder is not None
-        test = lock_test_failures.test_of(self.entry)
+        test = entry_tests.test_of(self.entry)
         cases = {failure.id: failure.folder for failure in (test.parts if test else ())}
         return RunFolder(self.entry.folder / (cases.get(bug_id) or "")).repro
 
@@ -128,7 +128,7 @@ class Result:
     @property
     def test(self) -> LockTestResult | None:
         """All the audit's tests as one, or None if it has none."""
-        return lock_test_failures.combined(run.entry for run in self._real)
+        return entry_tests.combined(run.entry for run in self._real)
 
     @property
     def extent(self) -> list[str]:

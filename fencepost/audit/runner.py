@@ -70,7 +70,7 @@ def run(
     _warn_if_unused(subject, real, console)
     store = _create_store(out)
     journal = Journal(None, seed)
-    entries = runner.run(Plan(planned, seed=seed), journal, store, console, jobs, split_tests=False)
+    entries = runner.run(Plan(planned, seed=seed), journal, store, console, jobs)
     subject = _as_built(subject, entries)
     after = index.runs(store, keep=False)
     replayed = BugReplays(out, subject, real, console, journal.interrupted)

@@ -15,7 +15,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario
-from fencepost.suites.lock_test_failures import test_of
+from fencepost.suites.entry_tests import test_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import yaml
+
 import checker
 from checker.history import NEMESIS, Event
 from fencepost.atomic_files import document, write_text
@@ -31,24 +33,18 @@ FIRST = "first"
 #: The scenario that found the example, as it was then. With the suffix of a scenario, a suite would run it.
 ORIGIN = "repro.origin"
 PICTURE = "picture.svg"
+#: Selects only the basic checks of a test. Their own name, "try", is part of every "retry" too.
+BASIC_CHECKS = "basic-checks"
 
 
 class Example:
     """A violation in a run, explained. `origin` is the file of the scenario that led to the run."""
 
-    def __init__(
-        self,
-        violation: Bug,
-        run: RunFolder,
-        events: Sequence[Event],
-        *,
-        repeatable: bool = False,
-        origin: Path | None = None,
-    ) -> None:
+    def __init__(self, violation: Bug, run: RunFolder, events: Sequence[Event], origin: Path | None = None) -> None:
         self._violation = violation
         self._run = run
         self._events = events
-        self._repeatable = repeatable
+        self._repeatable = violation.repeatable
         claim = violation.signature.claim
         self._found = found = replace(finding_of(violation.evidence, claim), claim=claim)
         self._origin = origin
@@ -60,7 +56,10 @@ class Example:
         # Only the run itself could name a line, since its traces are gone.
         wrong = descriptions.wrong_in(found, recorded.cluster)
         traced = (entry for entry in stored if entry.where and entry.wrong == wrong)
-        entry = next(own, None) or next(traced, None) or bug_report.entry_of(recorded)
+        if run.test.exists():  # a basic check without a run
+            entry = violation.entry
+        else:
+            entry = next(own, None) or next(traced, None) or bug_report.entry_of(recorded)
         self._entry = replace(entry, id=violation.signature.id)
         self._told = explanation.of_entry(entry, recorded)
         nodes = recorded.cluster.size
@@ -94,7 +93,7 @@ class Example:
             headline=self._told.headline,
             steps=self._told.steps,
             meaning=tuple(self._told.meaning),
-            run=f"{self._run.path.parent.name}/{self._run.path.name}",
+            run=self._run.in_store,
             has_cause=self._told.has_cause,
             logs=(),
         )
@@ -121,7 +120,7 @@ class Example:
         subject = run.subject()
         about = RunInfo(
             title=self._entry.id,
-            facts={**({"code under test": subject.label} if subject else {}), "run": "/".join(run.path.parts[-2:])},
+            facts={**({"code under test": subject.label} if subject else {}), "run": run.in_store},
             command=f"{NAME} repro {self._entry.id}",
             options=recorded.view.options,
             wire=recorded.wire,
@@ -168,6 +167,8 @@ def _keep(
         draft = RunFolder(Path(name))
         for file in filter(Path.is_file, (run.record, run.repro, run.versions, run.requirements, run.wire)):
             shutil.copy(file, draft.path)
+        if run.test.exists() and draft.repro.exists():
+            _select_basic_checks(draft.repro)
         if run.code.is_dir():
             shutil.copytree(run.code, draft.code)
         node_logs.copy(run, draft, told.moments)
@@ -182,3 +183,10 @@ def _keep(
             file.unlink(missing_ok=True)
         for path in list(draft.path.iterdir()):
             path.replace(target.path / path.name)
+
+
+def _select_basic_checks(repro: Path) -> None:
+    scenario = yaml.safe_load(repro.read_text("utf-8"))
+    kept = {name: value for name, value in scenario["test"].items() if name not in ("for", "explore")}
+    scenario["test"] = {**kept, "only": [BASIC_CHECKS]}
+    write_text(repro, yaml.safe_dump(scenario, sort_keys=False, allow_unicode=True))

@@ -45,7 +45,7 @@ class Filing:
         self._passed = passed
         self._fixed: set[str] = set()
         self._stored = {name: finding for name, finding in stored.items() if finding.nights}
-        self._of_entry: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+        self._of_entry: defaultdict[tuple[int, str], list[str]] = defaultdict(list)
         self.known = dict(stored)
         #: By position: each assigned violation, with the signature that it has in its finding.
         self.as_filed: dict[int, Bug] = {}
@@ -57,7 +57,7 @@ class Filing:
         names: dict[int, str] = {}
         # Any failure of a test's entry can tie it to a stored finding, so none starts a finding before all were tried.
         for number, (sighting, violation) in enumerate(seen):
-            finding = None if sighting.failure is None else self._find(sighting, violation)
+            finding = None if sighting.bug is None else self._find(sighting, violation)
             if finding is not None and not self._is_last_resort(finding, sighting):
                 names[number], self.as_filed[number] = self._add(finding, sighting, violation)
         rest = (number for number in range(len(seen)) if number not in names)
@@ -102,7 +102,7 @@ class Filing:
         """Return whether a search would reopen a fixed bug that a case can show. Its IDs fit any later bug as well."""
         if sighting.is_replay:  # its own replay decides whether a fixed bug is back
             return finding.gone
-        searched = sighting.failure is not None and sighting.by_chance
+        searched = sighting.bug is not None and sighting.by_chance
         reopened = any(finding.id in names for names in self._of_entry.values())
         return searched and finding.repeatable and finding.gone and not reopened
 
@@ -143,7 +143,7 @@ class Filing:
             violation.marks,
             same_id=same_id,
             same_code=sighting.has_code_of(stored.last_seen),
-            random_run=sighting.failure is None,
+            random_run=sighting.bug is None,
         )
 
     def _add(self, finding: Finding, sighting: Sighting, violation: Bug) -> tuple[str, Bug]:

@@ -4,46 +4,32 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from checker import Verdict
-from checker.claims import asserted, log_messages
 from checker.explain.finding_messages import FINDINGS_MAX
-from checker.history import Event, History, HistoryError, read
-from checker.severity import is_safety, proves_itself, worst_first
+from checker.severity import proves_itself, worst_first
 from cluster.code_identity import build_digests, without_aliases
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document
-from fencepost.diagnosis.clusters import diagnose
-from fencepost.diagnosis.mistakes import UNREPLICATED
-from fencepost.exits import UserError
 from fencepost.findings import accepted
 from fencepost.findings.finding import Finding, SuiteRunCounts
-from fencepost.findings.lock_tests import FailureRecord
-from fencepost.report import bug_entry, explanation
-from fencepost.report.run_entries import LibraryRun
-from fencepost.results import bug_marks, violations
 from fencepost.results.bug import Bug
 from fencepost.results.signature import TEST_KINDS, Signature, lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import containers
+from fencepost.runs.results import stored_bugs
 from fencepost.runs.results.caveats import below_floor
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.runs.results.stored_run import StoredRun
-from fencepost.stored_results import finding_of, results_of
+from fencepost.stored_results import results_of
 from nemesis.kinds import RANDOM
-from workloads.spec import Step
 
-#: The result of `fencepost test`, whose module imports this package.
-TEST_FILE = "test.json"
 COMMIT_DIGITS = 12
-#: Selects only the basic checks of a test. Their own name, "try", is part of every "retry" too.
-BASIC_CHECKS = "basic-checks"
 #: In the `run` section of a replay's results: the ID of the finding that it replays.
 REPLAY = "replay_of"
 #: In the same section: the other claims that the replay violated often enough to be filed.
@@ -56,35 +42,23 @@ _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
 @dataclass(frozen=True)
 class Sighting:
-    """A suite's entry that has a run directory. `place` is its position among the entries."""
+    """A suite's entry that has a run directory. `place` is its position among the entries.
+
+    For a failure of a test, `run` is its example, `part` its position in the test, and `bug` identifies its entry.
+    """
 
     place: int
     entry: Entry
     run: RunFolder
+    part: int = 0
+    bug: tuple[int, str] | None = None
+    #: Whether the faults were not chosen to isolate a cause.
+    by_chance: bool = True
 
     @cached_property
     def lock(self) -> tuple[str, str]:
         """The system and the library."""
         return lock_of(self.run)
-
-    @cached_property
-    def failure(self) -> FailureRecord | None:
-        return FailureRecord.of(self.entry)
-
-    @property
-    def trial(self) -> int | str:
-        """Identifies what counts as one run: the failures of one `fencepost test` share it."""
-        return self.place if self.failure is None else self.failure.test
-
-    @property
-    def bug(self) -> tuple[str, str] | None:
-        """Identifies the entry of a test that this failure is part of."""
-        return (self.failure.test, self.failure.bug) if self.failure is not None and self.failure.bug else None
-
-    @property
-    def by_chance(self) -> bool:
-        """Whether its violations come from a run whose faults were not chosen to isolate a cause."""
-        return self.failure is None or RANDOM in self.failure.signature.faults
 
     @cached_property
     def build(self) -> str:
@@ -122,70 +96,33 @@ class Sighting:
 
     @property
     def is_replay(self) -> bool:
-        return self.failure is None and REPLAY in self.entry.run
+        return self.bug is None and REPLAY in self.entry.run
 
-    @cached_property
-    def steps(self) -> Sequence[Step]:
-        """The steps of its story, if one of them has failed its `expect`."""
-        if asserted.CLAIM in results_of(self.entry.results).violated:
-            with contextlib.suppress(UserError, scenarios.ScenarioError):
-                return StoredRun(self.run).scenario.workload.steps or ()
-        return ()
+    def seen(self) -> Iterator[tuple[Sighting, Bug]]:
+        """Yield each violation that is to be filed, with the run that shows it."""
+        bugs = stored_bugs.read(self.run, self.entry.results) if self.entry.status is Status.VIOLATION else []
+        if not self._test:
+            yield from ((self, violation) for violation in self._to_file([part for bug in bugs for part in bug.parts]))
+            return
+        parts = [(bug, part) for bug in bugs for part in bug.parts]
+        for number, (bug, part) in enumerate(parts):
+            searched = RANDOM in part.signature.faults
+            yield Sighting(self.place, self.entry, RunFolder(part.folder), number, (self.place, bug.id), searched), part
 
-    def events(self) -> Sequence[Event]:
-        """Read the history; it is empty if there is none. It is not cached, because a suite has many."""
-        try:
-            return read(self.run.history).events
-        except (HistoryError, OSError):
-            return ()
-
-    def violations(self) -> list[Bug]:
-        if self.entry.status is not Status.VIOLATION:
-            return []
-        results = self.entry.results or {}
-        if (failure := self.failure) is not None:
-            evidence = _evidence(results, failure.signature.claim)
-            return [
-                Bug(
-                    bug_entry.BugEntry(failure.signature.claim, ""),
-                    failure.signature,
-                    failure.former,
-                    evidence,
-                    marks=failure.marks,
-                )
-            ]
-        events = self.events()
-        shown = violations.of_run(results, events, *self.lock, self.steps)
-        if self.lock[1] and events:
-            library_run = LibraryRun(events, StoredRun(self.run).wire)
-            shown = [_marked(violation, library_run) for violation in shown]
+    def _to_file(self, shown: list[Bug]) -> list[Bug]:
         if self.is_replay:
-            entries = bug_entry.read(self.run.path)
-            proven = filter(proves_itself, (violation.signature.claim for violation in shown))
-            claims = {*proven, *self.entry.run.get(CONFIRMED, ())}
-            return [_diagnosed(violation, entries) for violation in shown if violation.signature.claim in claims]
-        if (case := self._reproduced()) is None or all(one.signature.claim != case.claim for one in shown):
-            return list(self._with_diagnoses(shown, History.of(events))) if events else shown
-        return [_as_in_the_test(one, case) for one in shown]
-
-    def _with_diagnoses(self, shown: Sequence[Bug], history: History) -> Iterator[Bug]:
-        """Yield the violations, a cluster's unsafe ones with their diagnosis. Which check notices a bug is chance."""
-        promises = StoredRun(self.run).diagnosis_options.promises
-        for violation in shown:
-            claim = violation.signature.claim
-            mistakes = {mark.what for mark in violation.marks if mark.basis is bug_marks.Basis.MISTAKE}
-            is_of_client = bool(mistakes - {UNREPLICATED})
-            applies = is_safety(claim) and not violation.repeat and not is_of_client
-            found = diagnose(finding_of(violation.evidence, claim), history, promises) if applies else None
-            marks = [bug_marks.of_diagnosis(claim, found.name, found.cause)] if found else []
-            yield replace(violation, marks=(*violation.marks, *marks))
+            confirmed = self.entry.run.get(CONFIRMED, ())
+            return [violation for violation in shown if proves_itself(violation.claim) or violation.claim in confirmed]
+        if (case := self._reproduced()) is None or all(violation.claim != case.claim for violation in shown):
+            return shown
+        return [_as_in_the_test(violation, case) for violation in shown]
 
     def story_of(self, violation: Bug) -> tuple[Sighting, Bug] | None:
         """Return the run of the story that a violation was reduced to, and the violation there; None without one."""
         if (folder := self.entry.run.get(STORIES, {}).get(violation.signature.id)) is None:
             return None
         run = RunFolder(Path(folder))
-        evidence = _evidence(document(run.results), violation.signature.claim)
+        evidence = stored_bugs.evidence(run, violation.claim)
         return replace(self, run=run), replace(violation, evidence=evidence)
 
     def ran_scenario_of(self, finding: Finding) -> bool:
@@ -200,17 +137,16 @@ class Sighting:
             return False  # random faults seldom hit what a script aims at
         if any(self._test.get(omitted) for omitted in ("left_out", "unsupported")):
             return False
-        if self.failure is not None:
-            return self.failure.complete
+        if self._test.get("failures"):
+            findings = (found for claim in results_of(self.entry.results).claims.values() for found in claim.findings)
+            return all(found.verdict is not Verdict.UNKNOWN for found in findings)
         claim = ((self.entry.results or {}).get("claims") or {}).get(finding.signature.claim) or {}
         judged = claim.get("verdict") in (Verdict.VALID, Verdict.INVALID)
         return judged and (claim["verdict"] == Verdict.VALID or len(claim["findings"]) < FINDINGS_MAX)
 
     @cached_property
     def _test(self) -> dict[str, Any]:
-        """The result of the `fencepost test` that this is, or is a failure of. Empty for another run."""
-        folder = self.run.path if self.failure is None else self.run.path.parent.parent / self.failure.test
-        return document(folder / TEST_FILE)
+        return document(self.run.test)
 
     def _reproduced(self) -> Signature | None:
         """Return the signature of the `fencepost test` failure whose stored example this run reproduces, if any."""
@@ -253,29 +189,6 @@ def commit_of(run: RunFolder) -> str | None:
         if one is not None and one.commit:
             return one.commit[:COMMIT_DIGITS] + " with uncommitted changes" * one.modified
     return None
-
-
-def _evidence(results: Mapping[str, Any], claim: str) -> Mapping[str, Any]:
-    """Return the finding behind a test's failure. The checker leaves a wait that ran out undecided."""
-    if (found := explanation.first_violation(results, claim)) is not None:
-        return found[1]
-    undecided = results_of(results).claims.get(claim)
-    if undecided is None or not undecided.findings:
-        return {}
-    return replace(undecided.findings[0], verdict=Verdict.INVALID).to_dict()
-
-
-def _marked(violation: Bug, evidence: LibraryRun) -> Bug:
-    blame = evidence.blame(finding_of(violation.evidence, violation.signature.claim))
-    return violation if blame is None else replace(violation, marks=tuple(bug_marks.of_violation(blame)))
-
-
-def _diagnosed(violation: Bug, entries: Sequence[bug_entry.BugEntry]) -> Bug:
-    if violation.signature.claim == log_messages.CLAIM:  # the other entries of this claim are other bugs
-        return violation
-    own = (entry for entry in entries if entry.claim == violation.signature.claim and entry.diagnosis)
-    marks = (bug_marks.of_diagnosis(entry.claim, entry.diagnosis, entry.cause) for entry in own)
-    return replace(violation, marks=(*violation.marks, *marks))
 
 
 def _as_in_the_test(violation: Bug, signature: Signature) -> Bug:

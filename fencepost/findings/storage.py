@@ -44,7 +44,7 @@ from fencepost.results.bug import Bug
 from fencepost.results.same_bug import gravity
 from fencepost.results.signature import Signature
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results import bug_report
+from fencepost.runs.results import bug_report, stored_bugs
 from fencepost.runs.results.result_entry import Entry
 
 FILE = "finding.json"
@@ -154,7 +154,7 @@ def update(
     `whole` suite run, it groups the bugs and chooses their examples as the final one will. `replays` are by finding.
     """
     sightings = [Sighting(place, entry, RunFolder(entry.folder)) for place, entry in enumerate(entries) if entry.folder]
-    seen = [(sighting, violation) for sighting in sightings for violation in sighting.violations()]
+    seen = [shown for sighting in sightings for shown in sighting.seen()]
     stamp = SuiteRunCounts(time, 0, 0, suite=suite, provisional=provisional)
     with _locked(folder, create=bool(seen)):
         return _Night(folder, sightings, replays or {}, stamp, whole=whole or not provisional).update(
@@ -317,7 +317,7 @@ class _Night:
         current: set[str] = set()
         for _, grouped in groupby(sorted(offers), key=lambda key: key[0]):
             keys = list(grouped)
-            events = offers[keys[0]][0].events()
+            events = stored_bugs.events(offers[keys[0]][0].run)
             for place, name in keys:
                 example = _example(*offers[place, name], events, self._folder)
                 finding = result.known[name]
@@ -326,7 +326,7 @@ class _Night:
                     is_due = name not in current and (name in result.news or self._needs_example(finding, target))
                     if is_due or example.beats(finding, target, current=name in current):
                         described = example.describing(finding)
-                        # A running test's example has no run directory in the store yet.
+                        # A running test may yet give it a better example.
                         result.known[name] = replace(described, run=None) if self._stamp.provisional else described
                         current.add(name)
                         if finding.nights:
@@ -345,9 +345,8 @@ def _example(sighting: Sighting, violation: Bug, events: Sequence[Event], findin
     origin = findings / sighting.entry.run[REPLAY] / ORIGIN if sighting.is_replay else sighting.run.scenario
     if (story := sighting.story_of(violation)) is not None:
         sighting, violation = story
-        events = sighting.events()
-    repeatable = sighting.failure is not None and sighting.failure.repeatable
-    return Example(violation, sighting.run, events, repeatable=repeatable, origin=None if sighting.failure else origin)
+        events = stored_bugs.events(sighting.run)
+    return Example(violation, sighting.run, events, origin=None if sighting.bug else origin)
 
 
 def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], replay: Replayed) -> SuiteRunCounts:
@@ -363,8 +362,8 @@ def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], 
         causes = next((night.causes for night in reversed(finding.nights) if night.seen), ())
     elif replay.passed and not seen:
         able = able or replayed
-    trials = {sighting.trial for sighting in showing}
-    runs = len(trials | {other.trial for other in able})
+    trials = {sighting.place for sighting in showing}
+    runs = len(trials | {other.place for other in able})
     counts = SuiteRunCounts("", runs, len(trials), causes=causes, ids=ids, replayed=bool(replayed))
     if not (witnesses := showing or others or replayed):
         return counts
@@ -454,15 +453,15 @@ def _with_causes(finding: Finding, violations: Sequence[Bug]) -> tuple[Finding, 
     return replace(finding, narrower=tuple(narrower)), tuple(dict.fromkeys(causes))
 
 
-def _offers(result: Update, filed: dict[str, list[Seen]]) -> dict[tuple[int, str], Seen]:
+def _offers(result: Update, filed: dict[str, list[Seen]]) -> dict[tuple[tuple[int, int], str], Seen]:
     """Return the first violation in each run that could be a finding's example, by the run's place and the finding."""
-    offers: dict[tuple[int, str], Seen] = {}
+    offers: dict[tuple[tuple[int, int], str], Seen] = {}
     for name, seen in filed.items():
         finding = result.known[name]
         for sighting, violation in seen:
             wanted = name not in result.news or finding.id_of(violation.signature) in result.news[name]
             if wanted and violation.signature.claim in finding.claims and not violation.repeat:
-                offers.setdefault((sighting.place, name), (sighting, violation))
+                offers.setdefault(((sighting.place, sighting.part), name), (sighting, violation))
     return offers
 
 

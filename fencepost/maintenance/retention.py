@@ -20,13 +20,11 @@ from fencepost.exits import UserError
 from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.finding import Finding
-from fencepost.findings.sightings import Sighting
 from fencepost.locktest.results import result as lock_test
 from fencepost.report import bug_entry
 from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.results import stored_bugs
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.scenario import ScenarioError, read
 from fencepost.store import scratch
@@ -117,14 +115,11 @@ def remove(store: Path, runs: Sequence[Run], others: Sequence[Path] = ()) -> int
 
 def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
     try:
-        if (test := lock_test.read(folder.path)) is not None:
-            violations = [test.identify(failure, folder) for failure in test.parts]
-        elif _replays_a_finding(folder, known):
+        is_copy = journal.COPY in document(folder.results).get("run", {})  # its test has the same evidence
+        if is_copy or (not folder.test.exists() and _replays_a_finding(folder, known)):
             return True
-        else:
-            entry = Entry(folder.scenario, "", Status.VIOLATION, results=document(folder.results))
-            violations = [one for one in Sighting(0, entry, folder).violations() if not one.repeat]
-    except (UserError, AttributeError, KeyError, TypeError):  # damaged results
+        violations = [part for bug in stored_bugs.read(folder) for part in bug.parts if not part.repeat]
+    except (UserError, AttributeError, KeyError, TypeError, ValueError):  # damaged results
         return False
     return bool(violations) and all(storage.has_example_of(one, known) for one in violations)
 

@@ -90,7 +90,7 @@ def _needs_used_cluster(scenario: Scenario, finding: Finding | None) -> bool:
         return False
     if finding is not None:
         return finding.example_signature.kind in TEST_KINDS and not finding.repeatable
-    test = document(folder.path.resolve().parent.parent / sightings.TEST_FILE)
+    test = document(RunFolder(folder.path.resolve().parent.parent).test)
     bugs = (*test.get("failures", ()), *test.get("unconfirmed", ()))
     failures = (part for bug in bugs for part in (bug, *bug.get("also", ())))
     own = [part for part in failures if str(part.get("folder")).endswith(f"/{folder.path.resolve().name}")]

@@ -50,7 +50,7 @@ class Bug:
 
     @property
     def claim(self) -> str:
-        return self.entry.claim
+        return self.signature.claim or self.entry.claim
 
     @property
     def parts(self) -> tuple[Bug, ...]:

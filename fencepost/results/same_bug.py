@@ -4,6 +4,7 @@ A bug ID names what exposed a violation, so one bug can have several. Merging to
 twice, and merging too much hides a bug behind another. How much can be compared depends on where the violations are:
 
 - Within one test, each has a rerun that isolates its cause. `WITHIN_A_TEST` compares their `Clues`.
+- Within one run, the faults are partly chance. `within_a_run` compares signatures and marks.
 - Across runs, only bug IDs and marks (`bug_marks`) outlast a change of seed or code. See `across_runs` and `rules_out`.
 - A search must sort a violation at once, and has only a key for it. See `key_in_search` and `key_of_entry`.
 
@@ -14,15 +15,16 @@ of evidence, and have their frozen rules in `former_ids`.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from checker.claims import log_messages
+from checker.claims import asserted, log_messages
 from checker.claims.catalog import EXCLUSION, OF_NODES, OF_ONE_CALL
 from checker.severity import is_safety
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results.bug import Bug
 from fencepost.results.bug_marks import RANDOM_FAULTS, Basis, Mark, of_diagnosis
 
 UNSAFE = "unsafe"
@@ -91,12 +93,12 @@ class Clues:
 
 
 #: The failures of one bug, the most serious first.
-Bug = Sequence[Clues]
+Known = Sequence[Clues]
 #: A rule compares a bug with a new failure. Its docstring says when it applies.
-Rule = Callable[[Bug, Clues], bool]
+Rule = Callable[[Known, Clues], bool]
 
 
-def _is_another_race(bug: Bug, new: Clues) -> bool:
+def _is_another_race(bug: Known, new: Clues) -> bool:
     """Rarely run code is unsafe at a delayed request that has no part in the bug's own races."""
     races = [known for known in bug if known.is_race]
     if not (races and new.is_race and new.in_rare_code):
@@ -104,22 +106,22 @@ def _is_another_race(bug: Bug, new: Clues) -> bool:
     return all(race.requests.isdisjoint(new.requests) for race in races)
 
 
-def _ends_differently(bug: Bug, new: Clues) -> bool:
+def _ends_differently(bug: Known, new: Clues) -> bool:
     """A node died with another exit code, signal or panic message."""
     return any(known.ending and new.ending and known.ending != new.ending for known in bug)
 
 
-def _only_one_needs_a_fault(bug: Bug, new: Clues) -> bool:
+def _only_one_needs_a_fault(bug: Known, new: Clues) -> bool:
     """In a search, a violation under load alone is not the race that follows a fault."""
     return bug[0].load_alone != new.load_alone
 
 
-def _shares_a_mark(bug: Bug, new: Clues) -> bool:
+def _shares_a_mark(bug: Known, new: Clues) -> bool:
     """The lock made the same mistake at the same place."""
     return share_a_mark([mark for known in bug for mark in known.marks], new.marks)
 
 
-def _is_same_lost_write(bug: Bug, new: Clues) -> bool:
+def _is_same_lost_write(bug: Known, new: Clues) -> bool:
     """One fault of a cluster makes it unsafe. Which checks and calls notice a lost write depends on what comes next."""
     if new.fault is None or not _is_unsafe_server(new):
         return False
@@ -130,7 +132,7 @@ def _is_unsafe_server(clues: Clues) -> bool:
     return is_safety(clues.claim) and clues.mistake is None  # the well-known mistakes are those of clients
 
 
-def _has_different_location(bug: Bug, new: Clues) -> bool:
+def _has_different_location(bug: Known, new: Clues) -> bool:
     """The failure points to a different source line or node log. An entry can show only one."""
     for known in bug:
         if known.is_exit != new.is_exit:
@@ -143,7 +145,7 @@ def _has_different_location(bug: Bug, new: Clues) -> bool:
     return False
 
 
-def _repeats_a_symptom(bug: Bug, new: Clues) -> bool:
+def _repeats_a_symptom(bug: Known, new: Clues) -> bool:
     """The same exception is raised, or a fault that aims at no request brings the same kind of violation."""
     if new.claim in EXCLUSION:  # two holders are the symptom of most bugs
         return False
@@ -159,7 +161,7 @@ def _same_symptom(known: Clues, new: Clues) -> bool:
     return new.late is None and not new.faultless and known.kind == new.kind
 
 
-def _is_check_of_a_case(bug: Bug, new: Clues) -> bool:
+def _is_check_of_a_case(bug: Known, new: Clues) -> bool:
     """A basic check fails as a case without faults does. The case has a history, so it shows more."""
     first = bug[0]
     if not new.is_basic_check or first.is_basic_check or new.breaks_promise:
@@ -167,24 +169,24 @@ def _is_check_of_a_case(bug: Bug, new: Clues) -> bool:
     return first.faultless and first.claim == new.claim
 
 
-def _is_other_check(_: Bug, new: Clues) -> bool:
+def _is_other_check(_: Known, new: Clues) -> bool:
     """Any other basic check has too few clues for the rules below."""
     return new.is_basic_check
 
 
-def _has_same_cause(bug: Bug, new: Clues) -> bool:
+def _has_same_cause(bug: Known, new: Clues) -> bool:
     """Another fault exposes the same cause, or one run of a cluster violates one claim on several locks."""
     first = bug[0]
     in_one_run = not first.runs.isdisjoint(new.runs)
     return new.cause == first.cause or (new.fault is not None and new.claim == first.claim and in_one_run)
 
 
-def _is_another_mistake(bug: Bug, new: Clues) -> bool:
+def _is_another_mistake(bug: Known, new: Clues) -> bool:
     """Each matches a well-known mistake, and not the same one."""
     return len(set(_mistakes(bug[0], new))) > 1
 
 
-def _needs_the_same_change(bug: Bug, new: Clues) -> bool:
+def _needs_the_same_change(bug: Known, new: Clues) -> bool:
     """Both get the same advice for the same place, or violate one claim at a telling line."""
     first = bug[0]
     # An earlier rule has compared the lines. A library has one exit hook, however many sequences lead to it.
@@ -196,7 +198,7 @@ def _needs_the_same_change(bug: Bug, new: Clues) -> bool:
     return first.telling_line is not None and first.telling_line == new.telling_line and first.claim == new.claim
 
 
-def _has_same_short_lease(bug: Bug, new: Clues) -> bool:
+def _has_same_short_lease(bug: Known, new: Clues) -> bool:
     """Both leases ended early. A lease that ran out during a wait counts once one failure proves that mistake."""
     first = bug[0]
     if first.short_lease and new.short_lease:
@@ -204,7 +206,7 @@ def _has_same_short_lease(bug: Bug, new: Clues) -> bool:
     return _mistakes(first, new) == [mistakes.SPENT_WAIT] and first.outwaited_lease and new.outwaited_lease
 
 
-def _is_a_consequence(bug: Bug, new: Clues) -> bool:
+def _is_a_consequence(bug: Known, new: Clues) -> bool:
     """The bug's own runs violate this other claim too, and no request is to blame for that."""
     first = bug[0]
     if new.claim == first.claim or new.late is not None or new.claim not in first.violated:
@@ -212,13 +214,13 @@ def _is_a_consequence(bug: Bug, new: Clues) -> bool:
     return first.faultless or not first.runs.isdisjoint(new.runs)
 
 
-def _has_same_shape(bug: Bug, new: Clues) -> bool:
+def _has_same_shape(bug: Known, new: Clues) -> bool:
     """The calls that violate one claim overlap in the same telling way."""
     first = bug[0]
     return new.claim == first.claim and first.shape is not None and first.shape == new.shape
 
 
-def _needs_no_fault(bug: Bug, new: Clues) -> bool:
+def _needs_no_fault(bug: Known, new: Clues) -> bool:
     """What breaks without a fault breaks with one too, in the same way."""
     first = bug[0]
     if not first.faultless or first.late is not None or first.claim != new.claim:
@@ -232,7 +234,7 @@ def _needs_no_fault(bug: Bug, new: Clues) -> bool:
     return ends_alike and (first.kind, first.shape) == (new.kind, new.shape)
 
 
-def _blames_same_request(bug: Bug, new: Clues) -> bool:
+def _blames_same_request(bug: Known, new: Clues) -> bool:
     """One call makes the same mistake, or the same request of it is at fault."""
     first = bug[0]
     named = _mistakes(first, new)
@@ -273,7 +275,7 @@ WITHIN_A_TEST: tuple[tuple[Rule, bool], ...] = (
 )
 
 
-def within_a_test(bugs: Sequence[Bug], new: Clues) -> int | None:
+def within_a_test(bugs: Sequence[Known], new: Clues) -> int | None:
     """Return the position of the bug that a failure belongs to; None if it is a new one.
 
     `new` must be no more serious than the first failure of each bug. A mark outweighs the other clues.
@@ -282,8 +284,32 @@ def within_a_test(bugs: Sequence[Bug], new: Clues) -> int | None:
     return min(matching, key=lambda place: not _shares_a_mark(bugs[place], new), default=None)
 
 
-def _decide(bug: Bug, new: Clues) -> bool:
+def _decide(bug: Known, new: Clues) -> bool:
     return next((answer for applies, answer in WITHIN_A_TEST if applies(bug, new)), DIFFERENT)
+
+
+# Within one run
+
+
+def within_a_run(violations: Sequence[Bug]) -> list[Bug]:
+    """Return the bugs among a run's violations. Each is named after its violation with the fewest faults."""
+    bugs: list[list[Bug]] = []
+    for new in sorted(violations, key=lambda violation: (violation.repeat, len(violation.signature.faults))):
+        if same := next((bug for bug in bugs if any(_is_shown_again(part, new) for part in bug)), None):
+            same.append(new)
+        else:
+            bugs.append([new])
+    return [replace(first, also=tuple(others)) for first, *others in bugs]
+
+
+def _is_shown_again(known: Bug, new: Bug) -> bool:
+    if new.repeat:
+        return known.claim == (new.follows or new.claim)
+    if known.signature.covers(new.signature):
+        return True
+    if asserted.CLAIM in (known.claim, new.claim):  # a failed `expect` is a demand of its story's author
+        return False
+    return share_a_mark(known.marks, new.marks) or share_a_diagnosis(known.marks, new.marks)
 
 
 # Across runs

@@ -5,7 +5,8 @@ occurs later in the same run. Two kinds are *repeats*, which count towards an ex
 
 1. A violation that cites an operation which a violation of a higher-ranked claim of the same severity cites too. A lock
    that is granted twice is also not linearizable, and that is one event. So is a disagreement of the nodes in a run
-   whose clients saw a safety violation: it is that violation as seen from inside.
+   whose clients saw a safety violation: it is that violation as seen from inside. And so is the exit of a node
+   that has stopped at such a disagreement.
 2. A violation that the same run also shows before any fault, unless a fault was aimed at a request. The run shows that
    it needs no fault, and each fault that happened to be active would otherwise get a finding of its own.
 """
@@ -16,7 +17,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from checker.claims import asserted, log_messages
+from checker.claims import asserted, log_messages, node_exits
 from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
@@ -59,7 +60,7 @@ def of_run(
         if claim == asserted.CLAIM:  # one expectation is one bug, under any faults
             by_name, by_content = _expectation(own, results, evidence, steps)
             signature, former = by_content, (by_name, signature, *former)
-        follows = next((one.signature.claim for one in found if _explains(one, claim, evidence)), None)
+        follows = next((one.follows or one.claim for one in found if _explains(one, claim, evidence)), None)
         found.append(Bug(entry, signature, former, evidence, follows is not None, follows, run))
     faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}
 
@@ -67,6 +68,13 @@ def of_run(
         return signature not in faultless and replace(signature, faults=(), situation=NO_FAULT) in faultless
 
     return [replace(one, repeat=True) if needs_no_fault(one.signature) else one for one in found]
+
+
+def consequences(results: Mapping[str, Any], events: Sequence[Event]) -> dict[str, str]:
+    """Return each claim that a run violated only as a consequence, with the claim of the cause."""
+    violations = of_run(results, events, "", "")
+    causes = {violation.claim for violation in violations if violation.follows is None}
+    return {effect.claim: effect.follows for effect in violations if effect.follows and effect.claim not in causes}
 
 
 def _expectation(
@@ -82,21 +90,25 @@ def _expectation(
 
 def _explains(earlier: Bug, claim: str, evidence: Mapping[str, Any]) -> bool:
     other = earlier.signature.claim
+    if (other, claim) == (_INSIDE, node_exits.CLAIM):
+        # The released form of a node's own failure is plain text.
+        return f" {finding_of(evidence).data.get('node')} failed" in earlier.evidence["message"]
     alike = other != claim and severity_of(other) is severity_of(claim)
-    return alike and (claim == _INSIDE or not _cited(earlier.evidence).isdisjoint(_cited(evidence)))
+    return alike and (claim == _INSIDE or not cited(earlier.evidence).isdisjoint(cited(evidence)))
 
 
-def _cited(evidence: Mapping[str, Any]) -> set[int]:
+def cited(evidence: Mapping[str, Any]) -> set[int]:
+    """Return the history indexes of a violation's calls."""
     return {operation["index"] for operation in evidence.get("operations") or ()}
 
 
 def _situation(own: Signature, evidence: Mapping[str, Any], timeline: Timeline) -> str:
     """Return how the faults relate to a violation. One that cites no operation is taken to span the whole run."""
-    cited = _cited(evidence)
+    calls = cited(evidence)
     end = max((one.get("end") or one["index"] for one in evidence.get("operations") or ()), default=float("inf"))
     if not own.faults and not any(fault.took_effect and fault.start <= end for fault in timeline.faults):
         return NO_FAULT
-    if cited and any(min(cited) <= after.index <= end for _, after in timeline.leader_changes()):
+    if calls and any(min(calls) <= after.index <= end for _, after in timeline.leader_changes()):
         return LEADER_CHANGE
     return DURING if own.faults else AFTER
 

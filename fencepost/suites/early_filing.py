@@ -6,7 +6,6 @@ If it never gets there, the next run of the suite reports them (`findings.storag
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -19,7 +18,6 @@ from fencepost.locktest.checkpoints import Filed
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import lock_test_failures
 from fencepost.suites.entry_runner import entry_of
 
 
@@ -38,9 +36,7 @@ class EarlyFiling:
 
     def __call__(self, checkpoint: Outcome) -> Filed:
         """File the bugs of a running test or a checked run, and return their findings. Raises OSError."""
-        entry = entry_of(checkpoint.folder.scenario, checkpoint, 0.0)
-        with tempfile.TemporaryDirectory(dir=checkpoint.folder.path, prefix=".filing-") as scratch:
-            update = self.file(lock_test_failures.split(entry, Path(scratch)))
+        update = self.file([entry_of(checkpoint.folder.scenario, checkpoint, 0.0)])
         reproduced = {name for name, replay in self.replays.items() if replay.reproduced} - update.news.keys()
         told = {name for name in reproduced if has_story(RunFolder(self.findings / name))}
         names = {shown.bug_id: shown.finding for of_run in update.shown.values() for shown in of_run}

@@ -29,7 +29,6 @@ from fencepost.evidence import SAMPLE, Evidence, Risk
 from fencepost.exits import Exit, UserError
 from fencepost.findings import damage, replay_record, storage
 from fencepost.findings.finding import Finding
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.replay_record import Tally
 from fencepost.findings.replayed import Replayed
 from fencepost.findings.sightings import CONFIRMED, REPLAY, Sighting
@@ -45,7 +44,7 @@ from fencepost.scenario.fixed_addresses import can_overlap
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import layout
-from fencepost.suites import lock_test_failures, other_symptoms
+from fencepost.suites import entry_tests, other_symptoms
 from fencepost.suites.entry_runner import entry_of
 from fencepost.suites.renamed_scenarios import is_successor
 from fencepost.suites.replay_workers import ProcessWorkers
@@ -146,7 +145,7 @@ class FindingReplays:
         if filed.problem is not None:
             return
         for place, violations in filed.shown.items():
-            if place < len(entries) and FailureRecord.of(entries[place]) is None:
+            if place < len(entries) and not entry_tests.is_test(entries[place]):
                 self._run_s = {violation.finding: entries[place].seconds for violation in violations} | self._run_s
 
         def replay(job: _Job, workers: Workers) -> _Ran | Replayed:
@@ -318,9 +317,8 @@ class FindingReplays:
             results = {**(entry.results or {}), "run": run}
             return replace(entry, name=job.name, results=results, variant=f"replay of {finding.id}")
 
-        for other in other_symptoms.to_file(replay):
-            parts = lock_test_failures.split(as_entry(other.outcome), self.store)
-            self.entries += [part for part in parts if part.status is Status.VIOLATION]
+        others = (as_entry(other.outcome) for other in other_symptoms.to_file(replay))
+        self.entries += [entry for entry in others if entry.status is Status.VIOLATION]
         for claim, trial in other_symptoms.unconfirmed(replay, explained).items():
             self._doubt(as_entry(trial.outcome), claim)
         outcome = min(reversed(replay.trials), key=lambda trial: trial.shown is not replays.Shown.SAME_BUG).outcome

@@ -6,7 +6,7 @@ import contextlib
 import json
 import subprocess
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -17,7 +17,6 @@ from cluster.plurals import counted
 from fencepost.findings import accepted, damage, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.replayed import Replayed
 from fencepost.results.signature import Signature
 from fencepost.run_folder import RunFolder
@@ -26,6 +25,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError, read
 from fencepost.suites import acceptances, sanity_checks, tolerance
 from fencepost.suites.acceptances import Acceptance, Condition
+from fencepost.suites.entry_tests import is_test
 from fencepost.suites.leads import Lead, brief
 from fencepost.suites.summary import Summary, violated
 from fencepost.suites.unfinished_runs import Unfinished
@@ -38,7 +38,8 @@ class SuiteFindings:
 
     `known` has every finding for which the suite ran a scenario that has shown it, now or earlier. `notes` name the
     narrower IDs of each ID from an earlier release that is still in use, and the findings that were part of one.
-    `leads` are those of the findings that the suite showed, and `filed` has each run's findings, by its position.
+    `leads` are those of the findings that the suite showed, and `filed` has each run's findings, by its position,
+    each with its `Entry.known`.
     """
 
     known: Sequence[Finding]
@@ -47,7 +48,7 @@ class SuiteFindings:
     problem: str | None = None
     notes: Sequence[str] = ()
     leads: Sequence[Lead] = ()
-    filed: Mapping[int, Sequence[str]] = field(default_factory=dict)
+    filed: Mapping[int, Mapping[str, str | None]] = field(default_factory=dict)
     replays: Mapping[str, Replayed] = field(default_factory=dict)
     #: The store's other findings, each with the reason why the suite run says nothing about it.
     unchecked: Sequence[tuple[Finding, str]] = ()
@@ -141,18 +142,17 @@ class SuiteFindings:
         return escape_controls(replay.reason.partition("\n")[0])
 
     def runs(self, summary: Summary) -> list[tuple[Entry, list[Lead]]]:
-        """Return the suite's entries with their findings. Of a test's failures, one stands for each finding."""
-        alike: dict[object, list[int]] = {}
-        for place, entry in enumerate(summary.entries):
-            failure = FailureRecord.of(entry)
-            names = self.filed.get(place)
-            alike.setdefault((failure.test, *names) if failure and names else place, []).append(place)
+        """Return the suite's entries with their findings. A test is listed once for each, as a run would be."""
         rows = []
-        for places in alike.values():
-            entries = [summary.entries[place] for place in places]
-            worst = min(entries, key=lambda entry: entry.known is not None)
-            leads = [lead for lead in self.leads if lead.finding.id in self.filed.get(places[0], ())]
-            rows.append((replace(worst, seconds=sum(entry.seconds for entry in entries)), leads))
+        for place, entry in enumerate(summary.entries):
+            known = self.filed.get(place, {})
+            leads = [lead for lead in self.leads if lead.finding.id in known]
+            if not (leads and is_test(entry)):
+                rows.append((entry, leads))
+                continue
+            share = replace(entry, seconds=entry.seconds / len(leads))
+            for lead in leads:
+                rows.append((replace(share, message=lead.finding.headline, known=known[lead.finding.id]), [lead]))
         return rows
 
     def to_dict(self) -> dict[str, Any]:
@@ -222,17 +222,22 @@ def conclude(
         is_news = finding.appeared or shown.bug_id in finding.nights[-1].news
         return (finding.id, shown.bug_id) in in_force or (only_new and not is_news and finding.id not in overdue)
 
+    def tolerated_as(symptoms: Sequence[storage.Shown]) -> str | None:
+        if not (unknown := [shown.claim for shown in symptoms if not is_known(shown)]):
+            return symptoms[0].finding
+        return tolerance.AVAILABILITY_ONLY if only_safety and not any(map(is_safety, unknown)) else None
+
     marked = list(entries)
-    failing: set[str] = set()
+    filed = {}
     for place, shown in update.shown.items():
-        names = dict.fromkeys(one.finding for one in shown if is_known(one))
-        counting = {one.finding for one in shown if not is_known(one) and (is_safety(one.claim) or not only_safety)}
-        if names and not counting:
-            marked[place] = replace(entries[place], known=", ".join(names))
-        failing |= counting
+        names = dict.fromkeys(symptom.finding for symptom in shown)
+        filed[place] = {name: tolerated_as([one for one in shown if one.finding == name]) for name in names}
+        if all(filed[place].values()):
+            known_ids = dict.fromkeys(symptom.finding for symptom in shown if is_known(symptom))
+            marked[place] = replace(entries[place], known=", ".join(known_ids) or None)
     if only_safety:
         marked = list(map(tolerance.safety_only, marked))
-    found = _with_leads(found, update, entries, findings, failing)
+    found = _with_leads(replace(found, filed=filed), entries, findings)
     distrust = (*sanity_checks.problems(entries), *tolerance.doubts(marked))
     return Summary(name, tuple(marked), distrust, _problems(update, entries), interrupted), found
 
@@ -253,17 +258,15 @@ def _with_recovered(
     return entries
 
 
-def _with_leads(
-    found: SuiteFindings, update: storage.Update, entries: Sequence[Entry], findings: Path, failing: Collection[str]
-) -> SuiteFindings:
-    """Return the findings with a lead for each that the suite has shown. Those that are `failing` or new are urgent."""
-    filed = {place: [one.finding for one in shown] for place, shown in update.shown.items()}
+def _with_leads(found: SuiteFindings, entries: Sequence[Entry], findings: Path) -> SuiteFindings:
+    """Return the findings with a lead for each that the suite has shown. Those that fail it or are new are urgent."""
+    failing = {name for of_run in found.filed.values() for name, known in of_run.items() if not known}
     leads = []
     for finding in found.listed:
-        if folders := [entries[place].folder for place, names in filed.items() if finding.id in names]:
+        if folders := [entries[place].folder for place, names in found.filed.items() if finding.id in names]:
             urgent = finding.id in failing or found.state(finding) is State.NEW
             leads.append(Lead.of(finding, findings, [RunFolder(one) for one in folders if one], urgent=urgent))
-    return replace(found, leads=leads, filed=filed)
+    return replace(found, leads=leads)
 
 
 def _problems(update: storage.Update, entries: Sequence[Entry]) -> tuple[str, ...]:

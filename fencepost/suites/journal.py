@@ -27,6 +27,8 @@ from fencepost.suites.planning import Job
 logger = logging.getLogger(__name__)
 
 FOLDER = "suites"
+#: Up to 0.4.0, a journal listed a copied run for each failure of a test. This key of its results names the test.
+COPY = "test_failure"
 #: Marks a suite run without an end, all of whose violations have been filed.
 _SETTLED = "settled"
 
@@ -86,12 +88,12 @@ class Journal:
             raise UserError(f"{folder}: the suite {name!r} has no interrupted run to resume; omit --resume")
         ended = [line for line in lines[1:] if "place" in line]
         # Earlier journals have no numbers and no budget.
-        done = tuple(
-            FinishedRun(line.get("number", number), line["place"], line["at_s"], _entry(line, folder))
-            for number, line in enumerate(ended, 1)
-        )
+        done: dict[object, FinishedRun] = {}
+        for number, line in enumerate(ended, 1):
+            run = FinishedRun(line.get("number", number), line["place"], line["at_s"], _entry(line, folder))
+            done.setdefault(run.entry.folder or number, run)
         _end_line(found[-1])
-        journal = Journal(found[-1], lines[0]["seed"], lines[0].get("budget_s"), done)
+        journal = Journal(found[-1], lines[0]["seed"], lines[0].get("budget_s"), tuple(done.values()))
         journal._write({"harness": str(Harness.this())})
         return journal
 
@@ -218,6 +220,8 @@ def _entry(line: Mapping[str, Any], store: Path) -> Entry:
     if not line["folder"]:
         return entry
     run = store.joinpath(*Path(line["folder"]).parts[-2:])
+    if copy := document(RunFolder(run).results).get("run", {}).get(COPY):
+        run = store / copy["test"]
     results = document(RunFolder(run).results)
     return replace(
         entry, results={**results, "run": {**results.get("run", {}), "folder": str(run)}} if results else None

@@ -22,15 +22,14 @@ from junitparser import Error, Failure, Skipped, TestCase
 
 from checker import Verdict, severity
 from fencepost import command_hints
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.junit_file import write_suite, xml_safe
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.suites.entry_tests import is_test
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.leads import Lead
-from fencepost.suites.lock_test_failures import caveats_of
 from fencepost.suites.summary import Summary, claims_with, violated
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
@@ -59,8 +58,8 @@ def _case(suite: str, entry: Entry, leads: Sequence[Lead]) -> TestCase:
     seed = entry.run.get("seed")
     details = ", ".join(filter(None, (entry.variant, None if seed is None else f"seed {seed}")))
     name = f"{entry.name} ({details})" if details else entry.name
-    if (failure := FailureRecord.of(entry)) is not None:  # a test has an entry for each of its bugs
-        signature = leads[0].finding.signature if leads else failure.signature
+    if leads and is_test(entry):  # a test has an entry for each of its bugs
+        signature = leads[0].finding.signature
         name += f": {signature.claim} {signature.id}"
     # Jenkins treats the text before the last dot as a package.
     classname = f"{_word(suite)}.{_word(entry.file.stem if entry.file.stem != 'repro' else entry.file.parent.name)}"
@@ -76,7 +75,7 @@ def _case(suite: str, entry: Entry, leads: Sequence[Lead]) -> TestCase:
         again = command_hints.command(["repro", str(folder.repro)])
         report = f"report {folder.report}\n" if folder.report.exists() else ""
         case.system_out = xml_safe(f"seed {seed}\n{report}again {again}")
-    if caveats := caveats_of(entry):
+    if caveats := entry.caveats:
         case.system_err = xml_safe("\n".join(f"note: {caveat}" for caveat in caveats))
     return case
 
@@ -93,7 +92,7 @@ def _details(entry: Entry, leads: Sequence[Lead]) -> str:
     if not bugs and entry.folder is not None:
         bugs = bug_entry.read(entry.folder)
     parts = [bug.text() for bug in bugs]
-    if FailureRecord.of(entry) is None:  # a bug's entry may be that of another run, which lacks this one's doubts
+    if not (leads and is_test(entry)):  # a bug's entry may be that of another run, which lacks this one's doubts
         parts.append(_findings(entry))
     return "\n\n".join(parts).strip() or entry.message
 

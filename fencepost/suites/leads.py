@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import glob
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import takewhile
@@ -12,7 +11,7 @@ from checker import Verdict
 from fencepost import command_hints
 from fencepost.atomic_files import document
 from fencepost.findings.finding import Finding
-from fencepost.findings.sightings import TEST_FILE, commit_of
+from fencepost.findings.sightings import commit_of
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.results.signature import TEST_KINDS
@@ -36,10 +35,12 @@ class Lead:
     def of(finding: Finding, findings: Path, runs: Sequence[RunFolder], *, urgent: bool) -> Lead:
         """`findings` is the directory of all findings, and `runs` showed this one in this suite run."""
         stored = RunFolder(findings / finding.id)
-        examples = (run for run in runs if finding.run and run.path.match(glob.escape(finding.run)))
-        run = next(examples, runs[0] if runs else stored)
-        report = _nearby(run.report) if run.report.exists() else None
-        repro = _nearby(stored.repro if stored.repro.exists() else run.repro)
+        run = runs[0] if runs else stored
+        example = RunFolder(run.path.parent.parent / (finding.run or ""))
+        if not any(example.path.is_relative_to(other.path) for other in runs):
+            example = run
+        report = next((_nearby(folder.report) for folder in (example, run) if folder.report.exists()), None)
+        repro = _nearby(stored.repro if stored.repro.exists() else example.repro)
         return Lead(finding, urgent, _since(finding, run), report, repro, _nearby(run.path.parent.parent))
 
     def entry(self, *, elsewhere: bool = False) -> BugEntry:
@@ -83,7 +84,7 @@ def _last_passed(finding: Finding, run: RunFolder) -> str | None:
     """Return the commit of the store's last valid run of the same kind, from before the finding's first commit."""
     for path in sorted(run.path.parent.iterdir(), reverse=True):
         other = RunFolder(path)
-        same_kind = (path / TEST_FILE).exists() == (finding.signature.kind in TEST_KINDS)
+        same_kind = other.test.exists() == (finding.signature.kind in TEST_KINDS)
         earlier = path.name < finding.first.time.replace(":", "-")
         valid = same_kind and earlier and document(other.results).get("verdict") == Verdict.VALID
         if valid and (commit := commit_of(other)) != finding.first.commit:

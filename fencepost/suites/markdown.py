@@ -13,7 +13,6 @@ from fencepost.report.bug_entry import escaped
 from fencepost.runs.results.outcome import Status
 from fencepost.suites import leads
 from fencepost.suites.findings_update import SuiteFindings
-from fencepost.suites.lock_test_failures import caveats_of, whole_folder
 from fencepost.suites.summary import Summary
 
 CAVEATS_MAX = 5
@@ -58,9 +57,8 @@ def _lines(summary: Summary, found: SuiteFindings) -> Iterator[str]:
 def _caveats(summary: Summary) -> list[str]:
     """Return one line for the caveats that differ only in their numbers, the most important ones first."""
     alike: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
-    # The failures of one test share its caveats.
-    for entry in {whole_folder(one) or id(one): one for one in summary.entries}.values():
-        for caveat in caveats_of(entry):
+    for entry in summary.entries:
+        for caveat in entry.caveats:
             alike[_NUMBER.sub("", caveat)].append((entry.name, caveat))
     groups = sorted(alike.values(), key=lambda group: _rank(group[0][1]))
     lines = []

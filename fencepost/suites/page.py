@@ -17,7 +17,6 @@ from fencepost.run_folder import RunFolder
 from fencepost.store import last_suite
 from fencepost.suites import leads
 from fencepost.suites.findings_update import SuiteFindings
-from fencepost.suites.lock_test_failures import caveats_of
 from fencepost.suites.summary import Summary
 
 logger = logging.getLogger(__name__)
@@ -55,7 +54,7 @@ def render(summary: Summary, found: SuiteFindings, directory: Path) -> str:
         found=found,
         verdict=vocabulary.VERDICTS[summary.verdict],
         bugs=list(_bugs(found, directory)),
-        runs=[(run, caveats_of(run), _link(run.folder, directory)) for run in runs],
+        runs=[(run, run.caveats, _link(run.folder, directory)) for run in runs],
     )
 
 

@@ -13,10 +13,11 @@ from fencepost.evidence import SAMPLE
 from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.finding import State
-from fencepost.findings.sightings import STORIES, Sighting
+from fencepost.findings.sightings import STORIES
 from fencepost.replays.reduction import failed_drafts, stored
 from fencepost.results.bug import Bug
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results import stored_bugs
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
@@ -68,7 +69,7 @@ class RunStories:
                 self._trials_s |= {finding.id: SAMPLE * run_s for finding in untold if finding.state is State.NEW}
             return
         run = RunFolder(entry.folder)
-        for violation in Sighting(0, entry, run).violations():
+        for violation in (part for bug in stored_bugs.read(run, entry.results) for part in bug.parts):
             for finding in untold:
                 if finding.id_of(violation.signature) and not violation.repeat:
                     self._bugs.setdefault(

@@ -18,7 +18,7 @@ from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import disk_space
-from fencepost.suites import dask_workers, local_workers, lock_test_failures
+from fencepost.suites import dask_workers, entry_tests, local_workers
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.journal import Journal
@@ -37,7 +37,6 @@ def run(
     jobs: int = 1,
     engine: Engine | None = None,
     *,
-    split_tests: bool = True,
     filing: EarlyFiling | None = None,
 ) -> list[Entry]:
     """Run the suite's plan, and return one result entry per planned run. Raises EngineError.
@@ -49,7 +48,7 @@ def run(
     entries = [replace(done.entry, variant=plan.variant(done.place)) for done in journal.done]
     for done in journal.done:
         plan.skip(done.number, done.place)
-        if (test := lock_test_failures.whole_test(done.entry)) is not None:
+        if (test := entry_tests.test_of(done.entry)) is not None:
             plan.tested(done.place, test, resumed=True)
     spent_s = journal.spent_s
     replays_s = plan.kept_s
@@ -59,20 +58,18 @@ def run(
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
-        if (test := lock_test_failures.test_of(entry)) is not None:
+        if (test := entry_tests.test_of(entry)) is not None:
             plan.tested(job.place, test)
             budget.tested(job, test)
-        parts = lock_test_failures.split(entry, store) if split_tests else [entry]
-        entries.extend(replace(part, variant=plan.variant(job.place)) for part in parts)
+        entries.append(replace(entry, variant=plan.variant(job.place)))
         if filing is not None and entry.status is Status.VIOLATION:
-            stories.note(job.entry, entry, filing.file(parts), filing.findings)
+            stories.note(job.entry, entry, filing.file([entry]), filing.findings)
             plan.kept_s = replays_s + stories.needed_s
         reasons = [entry.message, entry.run.get("failure") or "", *(test.problems if test else ())]
         is_full = any(map(disk_space.is_shortage, reasons)) or disk_space.shortage(store)
         cut_short = (entry.run.get("interrupted") or is_full) and entry.status in (Status.UNKNOWN, Status.HARNESS)
         if entry.status is not Status.NOT_RUN and not cut_short:  # --resume repeats the others
-            for part in parts:
-                journal.add(job, spent_s(), part)
+            journal.add(job, spent_s(), entry)
         if is_full and not journal.shortage:
             journal.shortage = f"the disk of {store} is full; free some space, then use --resume"
             raise disk_space.DiskFullError(journal.shortage)

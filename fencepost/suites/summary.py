@@ -11,13 +11,12 @@ from checker.claims.catalog import of_family
 from checker.claims.claim import Family
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.sightings import commit_of
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import lock_test_failures
+from fencepost.suites import entry_tests
 
 INTERRUPTED = "the suite was interrupted"
 #: The statuses of runs that did not test what they should, and how to say so.
@@ -71,7 +70,7 @@ class Summary:
     @property
     def headline(self) -> str:
         """One line on severity. It ends with the caveats of the suite's tests."""
-        test = lock_test_failures.combined(self.entries)
+        test = entry_tests.combined(self.entries)
         parts = self._severity(test)
         if test is not None:
             parts += [f"{counted(len(test.cases), 'case')} ran", *test.caveats, *["filtered with -k"] * bool(test.only)]
@@ -80,7 +79,7 @@ class Summary:
     @property
     def severity(self) -> str:
         """The headline without the count and the caveats of the suite's tests."""
-        return "; ".join([*self._severity(lock_test_failures.combined(self.entries)), *self._tolerated()])
+        return "; ".join([*self._severity(entry_tests.combined(self.entries)), *self._tolerated()])
 
     def _severity(self, test: LockTestResult | None) -> list[str]:
         problems = self.problems or self._violated_claims()
@@ -137,11 +136,9 @@ class Summary:
 
 
 def violated(entry: Entry) -> list[str]:
-    """Return the claims that a run violated. The run of a test's failure stands for that failure's claim only."""
-    if (failure := FailureRecord.of(entry)) is not None:
-        return [failure.signature.claim]
-    if (test := lock_test_failures.test_of(entry)) is not None:
-        return lock_test_failures.broken_claims(test)
+    """Return the claims that a run or a test violated."""
+    if (test := entry_tests.test_of(entry)) is not None:
+        return entry_tests.broken_claims(test)
     return [name for name, claim in _claims(entry) if claim.get("verdict") == Verdict.INVALID]
 
 

@@ -13,7 +13,6 @@ from checker.chance_counts import total
 from cluster.plurals import counted
 from fencepost.chance_table import ChanceTable
 from fencepost.exits import Exit
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.report import bug_entry
 from fencepost.runs.results import essentials
 from fencepost.runs.results.caveats import caveats as run_caveats
@@ -21,9 +20,8 @@ from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.tables import row
 from fencepost.stored_results import results_of
-from fencepost.suites import leads, lock_test_failures
+from fencepost.suites import entry_tests, leads
 from fencepost.suites.findings_update import SuiteFindings
-from fencepost.suites.lock_test_failures import caveats_of
 from fencepost.suites.summary import Summary
 from fencepost.terminal_escaping import escape_controls
 
@@ -71,8 +69,8 @@ def _next_night(summary: Summary) -> Iterator[tuple[str, str]]:
 
 def _case_counts(summary: Summary) -> tuple[int, int]:
     """Return the numbers of the tests' cases that ran, and that were left out."""
-    tests = lock_test_failures.tests_of(summary.entries)
-    cases = lock_test_failures.combine([test for test in tests if test.search is None])
+    tests = entry_tests.tests_of(summary.entries)
+    cases = entry_tests.combine([test for test in tests if test.search is None])
     return (0, 0) if cases is None else (len(cases.cases), sum(map(len, cases.left_out.values())))
 
 
@@ -86,7 +84,7 @@ def runs_table(summary: Summary, entries: Sequence[Entry]) -> RenderableType:
     for entry in entries:
         # The failures of one test share its caveats.
         caveats = [line for line in _caveats(entry) if (entry.title, line) not in shown]
-        if FailureRecord.of(entry) is not None:
+        if entry_tests.is_test(entry):
             shown.update((entry.title, line) for line in caveats)
         table.add_row(
             Text(escape_controls(entry.title)),
@@ -126,7 +124,7 @@ def last_line(summary: Summary, news: str | None, seconds: float) -> Text:
 
 def _counts(summary: Summary) -> Iterator[str]:
     """Yield what the suite has run, the most important first."""
-    tests = lock_test_failures.tests_of(summary.entries)
+    tests = entry_tests.tests_of(summary.entries)
     ran, left_out = _case_counts(summary)
     if cases := ran + left_out:
         yield f"{ran} of " * bool(left_out) + counted(cases, "case")
@@ -134,7 +132,7 @@ def _counts(summary: Summary) -> Iterator[str]:
         yield counted(faults, "random fault")
     if sequences := sum(test.explored for test in tests):
         yield counted(sequences, "random sequence")
-    runs = sum(entry.folder is not None and not lock_test_failures.is_test(entry) for entry in summary.entries)
+    runs = sum(entry.folder is not None and not entry_tests.is_test(entry) for entry in summary.entries)
     if runs or not (cases or faults):
         yield counted(runs, "scenario run")
 
@@ -149,10 +147,10 @@ def _with_verdict(summary: Summary, line: str) -> Text:
 
 
 def _caveats(entry: Entry) -> list[str]:
-    if entry.status is Status.PASSED and not lock_test_failures.is_test(entry):
+    if entry.status is Status.PASSED and not entry_tests.is_test(entry):
         found = run_caveats(essentials.of(results_of(entry.results)))
     else:
-        found = caveats_of(entry)
+        found = entry.caveats
     lines = [escape_controls(caveat) for caveat in found if caveat not in entry.message]
     more = len(lines) - CAVEATS_MAX
     return lines if more <= 1 else [*lines[:CAVEATS_MAX], f"and {more} more notes in the run's report"]

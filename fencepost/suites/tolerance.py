@@ -7,11 +7,10 @@ from dataclasses import replace
 
 from checker import Verdict
 from checker.severity import is_safety
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.runs.results.caveats import below_floor
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import lock_test_failures
+from fencepost.suites import entry_tests
 from fencepost.suites.summary import claims_with, violated
 
 #: `Entry.known` of a run that passes only because the suite fails on safety alone.
@@ -28,14 +27,13 @@ def safety_only(entry: Entry) -> Entry:
 def doubts(entries: Sequence[Entry]) -> Iterator[str]:
     """Yield the reasons why a run whose violations are tolerated would not have passed without them either."""
     for entry in entries:
-        # The gaps of a test that was split into its failures have their own entry.
-        if entry.known is not None and FailureRecord.of(entry) is None and (reason := next(_gaps(entry), None)):
+        if entry.known is not None and (reason := next(_gaps(entry), None)):
             yield f"{entry.name}: {reason}"
 
 
 def _gaps(entry: Entry) -> Iterator[str]:
-    if (test := lock_test_failures.test_of(entry)) is not None:
-        yield from lock_test_failures.gaps(test)
+    if (test := entry_tests.test_of(entry)) is not None:
+        yield from entry_tests.gaps(test)
         return
     if failure := entry.run.get("failure"):
         yield failure

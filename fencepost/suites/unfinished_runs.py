@@ -18,7 +18,6 @@ from checker.severity import is_safety
 from cluster.plurals import counted
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.locktest.results import result
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import repro_file
@@ -26,7 +25,7 @@ from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.scenario import ScenarioError
-from fencepost.suites import journal, lock_test_failures
+from fencepost.suites import journal
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.entry_runner import entry_of
 
@@ -59,8 +58,7 @@ def recover(store: Path, findings: Path) -> Iterator[Unfinished]:
                 violations.append(entry)
             elif run.state is not RunState.FINISHED:
                 others.append(str(run.folder.path))
-        parts = [part for entry in violations for part in lock_test_failures.split(entry, store)]
-        if not parts or EarlyFiling(findings, killed.name).file(parts).problem is None:
+        if not violations or EarlyFiling(findings, killed.name).file(violations).problem is None:
             killed.settle()
         yield Unfinished(killed.name, killed.runs, tuple(str(entry.folder) for entry in violations), tuple(others))
 
@@ -70,9 +68,9 @@ def _left_by(killed: journal.Abandoned, store: Path) -> Iterator[StoredRun]:
     runs = sorted(store.glob("*/[0-9]*/"))  # a run is named after its time, unlike a finding's example
     later = [path for path in runs if path.name[: len(killed.stamp)] >= killed.stamp]
     listed = journal.listed_runs(store) if later else set()
-    # A journal lists the copies of a test's failures, which name the test.
+    # An earlier release's journal lists the copies of a test's failures, which name the test.
     copies = (document(RunFolder(store.joinpath(*name)).results) for name in listed if name[-1] >= killed.stamp)
-    tests = [copy.get("run", {}).get(FailureRecord.KEY, {}).get("test", "") for copy in copies]
+    tests = [copy.get("run", {}).get(journal.COPY, {}).get("test", "") for copy in copies]
     unnamed = [test for test, copy in pairwise(later) if copy.parts[-2:] in listed and _is_early_copy(copy, test)]
     listed.update(Path(test).parts for test in tests)
     listed.update(test.parts[-2:] for test in unnamed)
@@ -93,7 +91,7 @@ def _left_by(killed: journal.Abandoned, store: Path) -> Iterator[StoredRun]:
 def _is_early_copy(copy: Path, test: Path) -> bool:
     """Return whether a run is the copy of the previous one's failure, from a release whose copies named no test."""
     is_pair = copy.parent == test.parent and (test / result.FILE).exists() and not (copy / result.FILE).exists()
-    return is_pair and FailureRecord.KEY not in document(RunFolder(copy).results).get("run", {})
+    return is_pair and journal.COPY not in document(RunFolder(copy).results).get("run", {})
 
 
 def _entry(run: StoredRun) -> Entry | None:
@@ -103,7 +101,7 @@ def _entry(run: StoredRun) -> Entry | None:
         stored = document(folder.results)
         ending = stored.get("run") or {}
         outcome = Outcome(run.scenario, folder, run.results, ending.get("failure"), ending.get("interrupted"))
-        is_copy = FailureRecord.KEY in ending
+        is_copy = journal.COPY in ending
         return None if is_copy else entry_of(folder.scenario, outcome, 0.0)
     try:
         results = run.judge(checker.read(folder.history))

@@ -3,7 +3,7 @@
 import pytest
 
 from fencepost.locktest.results import result
-from fencepost.suites import lock_test_failures
+from fencepost.suites import entry_tests
 from tests.compatibility.commands import fencepost, unpack
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 from tests.fencepost.locktest.stories import accepting
@@ -17,7 +17,7 @@ def test_the_cases_that_repeat_a_known_bug_run_and_add_no_id(history, tmp_path):
     done = result_of(tmp_path / "all", {"release*": history}, (), accepting(known), ("release.DEL.drop",))
     assert [one.id for one in done.parts] == [one.id for one in known.parts]
     assert "release.DEL.drop-reply" in done.parts[0].cases
-    assert (done.exit_code, done.left_out, lock_test_failures.gaps(done)) == (0, {}, [])
+    assert (done.exit_code, done.left_out, entry_tests.gaps(done)) == (0, {}, [])
 
 
 @needs_program("redis-server")

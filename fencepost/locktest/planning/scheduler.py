@@ -23,7 +23,7 @@ from dataclasses import replace
 from checker.claims import mutual_exclusion
 from checker.promises import OF_SEVERAL, missing
 from cluster.libraries.fork_launcher import shared_launcher
-from fencepost.findings.sightings import BASIC_CHECKS
+from fencepost.findings.example import BASIC_CHECKS
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.cases import basic_check_cases
 from fencepost.locktest.clusters.cases import Plan, cluster_of

@@ -23,6 +23,7 @@ from fencepost.report.bug_entry import BugEntry, escaped
 from fencepost.report.descriptions import Recorded
 from fencepost.report.explanation import Step
 from fencepost.report.history_view import HistoryView
+from fencepost.results.violations import consequences
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import containers
 from fencepost.runs.results.stored_run import StoredRun
@@ -58,6 +59,7 @@ def write(
         return
     if not entries:
         run = recorded(folder, violations[0], events)
+        effects = consequences(results, events)
         for finding in first_violations.select(violations):
             entry = entry_of(replace(run, finding=finding), root, experiment, _cited_by_nodes(finding, violations))
             entry = _with_failed_step(entry, finding, [] if entries else violations)
@@ -65,10 +67,16 @@ def write(
                 entries.append(entry)
             elif first_violations.is_one_failure(violations[0], finding):
                 entries[0] = _merged(entries[0], entry)
-            elif _is_news(entry, entries):
+            elif finding.claim not in effects and _is_news(entry, entries):
                 entries.append(entry)
+        entries = [_covering(entry, effects) for entry in entries]
         bug_entry.write(folder.path, entries)
     write_text(folder.issue, "\n".join(_lines(folder, entries[0], results)) + "\n")
+
+
+def _covering(entry: BugEntry, effects: Mapping[str, str]) -> BugEntry:
+    own = (effect for effect, cause in effects.items() if cause == entry.claim and effect not in entry.covers)
+    return replace(entry, covers=(*entry.covers, *own))
 
 
 def _cited_by_nodes(finding: Finding, violations: Sequence[Finding]) -> list[int]:

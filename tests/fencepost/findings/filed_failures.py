@@ -4,13 +4,12 @@ import msgspec
 import pytest
 
 from fencepost.atomic_files import write_json
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.replayed import Replayed
 from fencepost.findings.sightings import Sighting
-from fencepost.results.signature import TEST_FAILURE, Signature
+from fencepost.results.failure import Failure, Trigger
 from fencepost.run_folder import RunFolder
 from tests.fencepost.suites.calm import CALM
-from tests.fencepost.suites.made_up_runs import Story, night
+from tests.fencepost.suites.made_up_runs import Story, entry_of_test, night
 
 OVERLAP = "mutual-exclusion"
 
@@ -21,18 +20,21 @@ def built(entry, build):
     return entry
 
 
+def as_test(store, failure, build="1", bug=""):
+    """Return the entry of a test with one failure. `night` makes one entry of the failures with the same `bug`."""
+    case = RunFolder(built(Story().overlap(1).run(store), build).folder)
+    situation = failure.trigger.situation
+    write_json(case.record, {"name": situation})
+    case.repro.write_text(f"{CALM}name: {situation} on {build}\n")
+    return entry_of_test(store, [(bug or situation, msgspec.structs.replace(failure, folder=str(case.path)))])
+
+
 @pytest.fixture
 def failure(tmp_path):
-    """Return the run of a test's failure. Those with the same `bug` are one entry."""
-
     def make(situation, *marks, claim=OVERLAP, bug="", build="1", faults=(), repeatable=True):
-        entry = built(Story().overlap(1).run(tmp_path), build)
-        write_json(RunFolder(entry.folder).record, {"name": situation})
-        RunFolder(entry.folder).repro.write_text(f"{CALM}name: {situation} on {build}\n")
-        signature = Signature(claim, TEST_FAILURE, faults, "mine", "", situation)
-        record = FailureRecord(signature, (), "load/test", True, bug or situation, marks, repeatable)
-        entry.results["run"][record.KEY] = msgspec.to_builtins(record)
-        return entry
+        trigger = Trigger(situation, fault="".join(faults))
+        made = Failure(claim, None, situation, "", (), trigger=trigger, marks=marks, repeatable=repeatable)
+        return as_test(tmp_path, made, build, bug)
 
     return make
 

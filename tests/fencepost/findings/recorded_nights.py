@@ -11,11 +11,11 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.store import layout
-from fencepost.suites import lock_test_failures
 from tests.fencepost.locktest import replay
 
 
-def runs_of(name, store, only=None):
+def runs_of(name, store, only=None, part=None):
+    """Return the entries of a night. With `part`, the test has only that one of its failures."""
     test = layout.create(store, "mine")
     versions = {
         "system": {"name": "redis"},
@@ -24,6 +24,8 @@ def runs_of(name, store, only=None):
     }
     with mock.patch.object(replay, "load", return_value=replay.load(name) | {"versions": versions}):
         done = replay.replayed(name, test.path, only=only)
+    if part is not None:
+        done = msgspec.structs.replace(done, failures=[msgspec.structs.replace(done.parts[part], also=())])
     write_json(test.path / result.FILE, msgspec.to_builtins(done))
     bug_entries.store(done, test.path)
     test.repro.write_text("library: mine\ntest: {}\n")
@@ -34,4 +36,4 @@ def runs_of(name, store, only=None):
     results = {"verdict": done.verdict, "claims": claims, "run": {"folder": str(test.path)}}
     write_json(test.results, results)
     status = Status.VIOLATION if done.failures else Status.PASSED
-    return lock_test_failures.split(Entry(store / "mine.yaml", "mine", status, results=results), store)
+    return [Entry(store / "mine.yaml", "mine", status, results=results)]

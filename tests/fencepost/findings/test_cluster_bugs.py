@@ -11,6 +11,7 @@ from fencepost.report.bug_entry import BugEntry
 from fencepost.results.bug_marks import Basis, Mark, of_diagnosis
 from fencepost.results.same_bug import in_a_replay
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results import stored_bugs
 from fencepost.scenario import read
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.suites.early_filing import EarlyFiling
@@ -162,7 +163,8 @@ def test_another_bug_in_a_replay_is_new_unless_a_finding_explains_it(story, expe
 def test_a_container_s_settings_are_part_of_its_code(change, fixed, failure, tmp_path):
     broken, replay = failure("kill"), replayed(tmp_path, "1", passed=True)
     service = {"image": "mine:1", "x-image-id": "sha256:1", "x-mounted-files": {"/server.py": "1"}}
-    for run, own in ((RunFolder(broken.folder), service), (replay.run.run, service | change)):
+    (bug,) = stored_bugs.read(RunFolder(broken.folder))
+    for run, own in ((RunFolder(bug.folder), service), (replay.run.run, service | change)):
         stored_compose_file(run).parent.mkdir(parents=True)
         stored_compose_file(run).write_text(yaml.safe_dump({"services": {"n1": own}}))
     (finding,) = night(tmp_path, broken)[1].new

@@ -10,12 +10,13 @@ import pytest
 import yaml
 from msgspec import structs
 
+from fencepost.atomic_files import document
 from fencepost.findings import storage
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.locktest.results import terminal
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results import stored_bugs
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.suites.reports import Reports
 from tests.fencepost.findings.recorded_nights import runs_of
@@ -31,17 +32,24 @@ def any_owner(tmp_path_factory):
     return runs_of("any-owner", tmp_path_factory.mktemp("store"), only=("try",))
 
 
+@pytest.fixture(scope="module")
+def alone(tmp_path_factory):
+    """A test for each of those failures."""
+    return [runs_of("any-owner", tmp_path_factory.mktemp("store"), ("try",), part)[0] for part in (0, 1)]
+
+
 @pytest.mark.parametrize("first", [0, 1])
-def test_a_longer_night_finds_nothing_new(first, any_owner, tmp_path):
-    assert night(tmp_path, any_owner[first], only_new=True)[0].exit == 1
-    summary, found = night(tmp_path, any_owner[1 - first], only_new=True)
+def test_a_longer_night_finds_nothing_new(first, alone, tmp_path):
+    assert night(tmp_path, alone[first], only_new=True)[0].exit == 1
+    summary, found = night(tmp_path, alone[1 - first], only_new=True)
     assert (summary.exit, len(found.known), len(found.known[0].signatures)) == (0, 1, 2)
 
 
 def test_a_run_outside_a_test_shows_the_same_bug(any_owner, tmp_path):
     night(tmp_path, *any_owner)
-    run = {name: value for name, value in any_owner[0].run.items() if name != FailureRecord.KEY}
-    summary, found = night(tmp_path, replace(any_owner[0], results={**any_owner[0].results, "run": run}), only_new=True)
+    case = RunFolder(stored_bugs.read(RunFolder(any_owner[0].folder))[0].folder)
+    results = {**document(case.results), "run": {"folder": str(case.path)}}
+    summary, found = night(tmp_path, replace(any_owner[0], results=results), only_new=True)
     assert (summary.exit, len(found.known), len(found.known[0].signatures)) == (0, 1, 3)
 
 
@@ -86,8 +94,8 @@ def test_an_entry_has_three_callers_unless_it_is_verbose():
     assert ["".join(entry.lines(verbose=verbose)).count("called from") for verbose in (False, True)] == [3, 5]
 
 
-def test_a_failed_basic_check_has_a_run_of_only_its_calls(any_owner, tmp_path):
-    (finding,) = night(tmp_path, any_owner[1])[1].known
+def test_a_failed_basic_check_has_a_run_of_only_its_calls(alone, tmp_path):
+    (finding,) = night(tmp_path, alone[1])[1].known
     assert finding.steps
     assert any(row.at_fault for row in finding.entry.diagram.rows)
     (run,) = (run for run in replay.load("any-owner")["runs"] if run["case"].startswith("try."))
@@ -98,7 +106,7 @@ def test_without_that_run_it_still_has_its_calls(tmp_path):
     recording = replay.load("any-owner")
     recording["runs"] = [run for run in recording["runs"] if not run["case"].startswith("try.")]
     with mock.patch.object(replay, "load", return_value=recording):
-        _, check = runs_of("any-owner", tmp_path, only=("try",))
+        (check,) = runs_of("any-owner", tmp_path, only=("try",), part=1)
     (finding,) = night(tmp_path, check)[1].known
     stored = RunFolder(tmp_path / "findings" / finding.id)
     assert stored.issue.read_text().count("client 0 releases") == 2

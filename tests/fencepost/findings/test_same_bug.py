@@ -8,16 +8,15 @@ import msgspec
 import pytest
 
 from fencepost.findings.accepted import Accepted
-from fencepost.findings.lock_tests import FailureRecord
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.results.failure import Failure, Trigger
 from fencepost.results.signature import TEST_FAILURE, Signature, lock_of
 from fencepost.run_folder import RunFolder
-from tests.fencepost.findings.filed_failures import built, outcome
+from tests.fencepost.findings.filed_failures import as_test, outcome
 from tests.fencepost.locktest.judging.constructed_results import on_cluster, on_redis, tokens, turn_with_token  # noqa: F401
 from tests.fencepost.locktest.periods.scripted_search import search
 from tests.fencepost.locktest.stories import TWO_HOLDERS, Story, accepting, nemesis, without_docker  # noqa: F401
-from tests.fencepost.suites import made_up_runs
 from tests.fencepost.suites.made_up_runs import night
 
 
@@ -55,11 +54,12 @@ def earlier_signature(result):
 
 
 def as_run(store, signature, former, marks):
-    entry = built(made_up_runs.Story().overlap(1).run(store), "1")
-    signature, *former = (replace(one, system="mine", library="") for one in (signature, *former))
-    record = FailureRecord(signature, tuple(former), "load/test", True, signature.id, marks)
-    entry.results["run"][record.KEY] = msgspec.to_builtins(record)
-    return entry
+    def named(one):
+        return one.claim, Trigger(one.situation, fault="".join(one.faults))
+
+    claim, trigger = named(signature)
+    earlier = tuple(named(one) for one in former if one.kind == TEST_FAILURE)
+    return as_test(store, Failure(claim, None, "", "", (), trigger=trigger, former=earlier, marks=marks))
 
 
 def run_of(result, store):

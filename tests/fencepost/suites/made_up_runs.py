@@ -1,8 +1,15 @@
 """Run directories with constructed histories, judged by the real checker."""
 
+import shutil
+from pathlib import Path
+
+import msgspec
+
 import checker
 from fencepost.atomic_files import write_json
 from fencepost.findings.accepted import Accepted
+from fencepost.locktest.results.result import LockTestResult
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.store import layout
@@ -58,8 +65,34 @@ class Story(Script):
         return Entry(store / f"{name}.yaml", name, Status.VIOLATION if violated else Status.PASSED, results=results)
 
 
+#: By directory: what `entry_of_test` was given.
+_FAILURES = {}
+
+
+def entry_of_test(store, failures, name="load"):
+    """Return the entry of a test with these failures, each after the name of its bug. Their folders are absolute."""
+    folder, bugs = layout.create(store, name), {}
+    _FAILURES[folder.path] = failures
+    for bug, failure in failures:
+        bugs.setdefault(bug, []).append(failure)
+    grouped = [msgspec.structs.replace(first, also=tuple(others)) for first, *others in bugs.values()]
+    test = LockTestResult("mine", "", "invalid", 1, 0, str(folder.path), {}, grouped, [], [], {}, [])
+    write_json(folder.test, msgspec.to_builtins(test))
+    shutil.copy(RunFolder(Path(grouped[0].folder)).versions, folder.versions)
+    results = {"verdict": "invalid", "claims": {}, "run": {"scenario": name, "folder": str(folder.path)}}
+    return Entry(store / f"{name}.yaml", name, Status.VIOLATION, results=results)
+
+
+def joined(store, entries):
+    """Return the entries with the constructed tests as one."""
+    if len(tests := [entry for entry in entries if entry.folder in _FAILURES]) < 2:
+        return entries
+    whole = entry_of_test(store, [failure for test in tests for failure in _FAILURES[test.folder]], tests[0].name)
+    return whole, *(entry for entry in entries if entry not in tests)
+
+
 def night(store, *entries, accepting=(), only_new=False, only_safety=False, replays=None):
     """Conclude a suite; return its summary and findings."""
     decided = {name: Accepted(name, "known") for name in accepting}
     options = {"only_new": only_new, "only_safety": only_safety, "announce": False}
-    return conclude("night", entries, store / "findings", decided, "", replays=replays, **options)
+    return conclude("night", joined(store, entries), store / "findings", decided, "", replays=replays, **options)

@@ -23,7 +23,7 @@ from fencepost.scenario import suite_file
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.store import layout
-from fencepost.suites import case_ledger, lock_test_failures, runner, tables
+from fencepost.suites import case_ledger, entry_tests, runner, tables
 from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
@@ -173,7 +173,7 @@ def test_the_ledger_survives_damage_and_forgets_a_test_that_fits(tmp_path):
 def test_a_case_counts_once_for_each_lock(tmp_path):
     tests = result("ab", "cd"), result("ac", "bd"), result("a", library="other")
     folders = (stored(test, tmp_path) for test in tests)
-    whole = lock_test_failures.combined(Entry(Path(), "mine", Status.PASSED, results=one.to_dict()) for one in folders)
+    whole = entry_tests.combined(Entry(Path(), "mine", Status.PASSED, results=one.to_dict()) for one in folders)
     assert (len(whole.cases), len(whole.left_out["kill"])) == (4, 1)
 
 

@@ -30,7 +30,7 @@ from tests.fencepost.locktest.periods import model_defects as models
 from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 from tests.fencepost.suites.calm import CALM
-from tests.fencepost.suites.made_up_runs import Story, night
+from tests.fencepost.suites.made_up_runs import Story, joined, night
 from tests.fencepost.suites.team import Killed
 from tests.fencepost.typed import TINY, fencepost
 
@@ -38,6 +38,7 @@ FULL = OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
 
 def concluded(store, journal, *entries):
+    entries = joined(store, entries)
     summary, found = conclude("night", entries, store / "findings", {}, journal, only_new=True, announce=True)
     return summary.exit, [finding.unannounced for finding in found.new]
 

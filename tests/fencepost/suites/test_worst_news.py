@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import msgspec
 import pytest
-from rich.console import Console
 
 from checker import Verdict
 from fencepost import api
@@ -16,7 +15,7 @@ from fencepost.locktest.results.result import BASICS, CaseResult, Failure, Known
 from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import lock_test_failures, tables
+from fencepost.suites import entry_tests
 from fencepost.suites.summary import Summary
 
 CLAIM = "mutual-exclusion"
@@ -61,7 +60,7 @@ def test_a_doubt_leads_a_suite_beside_a_clean_test_and_a_lesser_failure(tmp_path
     late = Failure("timely", None, "", "", ("acquire",))
     _, clean = stored(tmp_path / "clean/1", Status.PASSED)
     test, entry = stored(tmp_path / "mine/1", Status.VIOLATION, DOUBTED, failures=[late])
-    headline = Summary("suite", (clean, *lock_test_failures.split(entry, tmp_path))).headline
+    headline = Summary("suite", (clean, entry)).headline
     assert (headline.startswith(test.suspicion), "3 cases" in headline) == (True, True)
 
 
@@ -74,8 +73,8 @@ def test_a_fault_that_one_search_missed_is_not_called_untested(tmp_path):
     _, test = stored(tmp_path / "test/1", Status.PASSED, not_tested={"error reply": "TLS"})
     first = searched(tmp_path / "fuzz/1", ["kill"], ["partition", "pause"])
     second = searched(tmp_path / "fuzz/2", ["partition", "pause"], ["kill"])
-    assert lock_test_failures.combined([test, first]).untested == ["error reply", "2 kinds of fault in the search"]
-    assert lock_test_failures.combined([test, first, second]).untested == ["error reply"]
+    assert entry_tests.combined([test, first]).untested == ["error reply", "2 kinds of fault in the search"]
+    assert entry_tests.combined([test, first, second]).untested == ["error reply"]
 
 
 def test_an_audit_counts_the_faults_of_the_periods_that_a_search_deleted(tmp_path):
@@ -83,14 +82,3 @@ def test_an_audit_counts_the_faults_of_the_periods_that_a_search_deleted(tmp_pat
     scope = Scope.of(entry)
     assert (scope.exercised, scope.untried, "500 calls" in scope.extent) == (("kill",), ("pause",), True)
     assert gaps._injected_kinds(entry) == {"kill"}
-
-
-def test_a_failure_has_the_caveats_of_its_whole_test(tmp_path):
-    late = Failure("timely", None, "", "", ("acquire",), "cases/acquire")
-    _, entry = stored(tmp_path / "mine/1", Status.VIOLATION, failures=[late], limits=[LIMIT])
-    stored(tmp_path / "mine/1/cases/acquire", Status.VIOLATION)
-    (failure,) = lock_test_failures.split(entry, tmp_path)
-    assert lock_test_failures.caveats_of(failure) == entry.caveats != failure.caveats
-    console = Console(record=True, width=500)
-    console.print(tables.runs_table(Summary("suite"), [failure, failure]))
-    assert console.export_text().count(entry.caveats[0]) == 1

@@ -32,7 +32,7 @@ from fencepost.locktest.results.merged_outcome import merged
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from fencepost.suites.lock_test_failures import broken_claims, gaps
+from fencepost.suites.entry_tests import broken_claims, gaps
 from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.locktest.scripted_lock import (
     FINE,

@@ -10,7 +10,6 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.results import result as results
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
-from fencepost.suites.lock_test_failures import whole_folder
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.judging.constructed_results import on_cluster, on_redis
@@ -120,7 +119,7 @@ def test_a_hang_becomes_a_finding_and_passes_the_check_of_an_audit(tmp_path):
     (finding,) = night(tmp_path, run)[1].known
     assert ("release hung" in finding.shown.sentence, bool(finding.steps)) == (True, True)
 
-    test, checked = whole_folder(run), SimpleNamespace(problems=[], facts=[])
+    test, checked = run.folder, SimpleNamespace(problems=[], facts=[])
     status = verification._recheck_test(
         RunFolder(test), results.read(test), "test", lambda run, _: run.judge(), checked
     )

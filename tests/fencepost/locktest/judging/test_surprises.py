@@ -18,7 +18,6 @@ from fencepost.locktest.results import result as results
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.suites.lock_test_failures import whole_folder
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.judging import constructed_results
@@ -120,7 +119,7 @@ def test_an_outage_of_a_step_in_two_cases_is_a_finding_that_passes_the_check_of_
     assert findings
     assert all("no leader" in str(finding.shown) for finding in findings)
 
-    test, checked = whole_folder(runs[0]), SimpleNamespace(problems=[], facts=[])
+    test, checked = runs[0].folder, SimpleNamespace(problems=[], facts=[])
     done = results.read(test)
     done.reruns.clear()  # they were not recorded
     done.cases[:] = [case for case in done.cases if case.name in steps]

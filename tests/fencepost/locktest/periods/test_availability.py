@@ -14,7 +14,7 @@ from checker.history import NEMESIS
 from cluster.systems.base import Outcome
 from fencepost.locktest.results import result as results
 from fencepost.locktest.results.result import EXPIRY, FULL_CRASH
-from fencepost.suites import lock_test_failures
+from fencepost.suites import entry_tests
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 from tests.fencepost import typed
@@ -497,7 +497,7 @@ def test_a_summary_does_not_count_expiry_as_a_kind_of_fault(tmp_path):
     test = results.read(Path(done["folder"]))
     test.not_tested.update(dict.fromkeys("abcdefgh", "a longer search is needed"))
     assert {EXPIRY, "8 kinds of fault"} <= set(next(test._brief_omissions()).removeprefix("not tested: ").split(", "))
-    in_suite = lock_test_failures.combine([test, test]).not_tested
+    in_suite = entry_tests.combine([test, test]).not_tested
     assert set(in_suite) == {EXPIRY, FULL_CRASH, "8 kinds of fault in the search"}
 
 

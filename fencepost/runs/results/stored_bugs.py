@@ -1,0 +1,102 @@
+"""The one way from the directory of a judged run, test or search to its bugs."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+import msgspec
+
+import checker
+from checker import Verdict
+from checker.claims import asserted
+from checker.history import Event, History, HistoryError
+from checker.severity import is_safety
+from fencepost.atomic_files import document
+from fencepost.diagnosis import mistakes
+from fencepost.diagnosis.clusters import diagnose
+from fencepost.exits import UserError
+from fencepost.report import bug_entry, explanation
+from fencepost.report.run_entries import LibraryRun
+from fencepost.results import bug_marks, same_bug, violations
+from fencepost.results.bug import Bug
+from fencepost.results.failure import Failure
+from fencepost.results.signature import lock_of
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import ScenarioError
+from fencepost.stored_results import finding_of, results_of
+from workloads.spec import Step
+
+
+def read(folder: RunFolder, results: Mapping[str, Any] | None = None) -> list[Bug]:
+    """Return the confirmed bugs in a directory, each with its other symptoms. `results` replaces `results.json`."""
+    if test := document(folder.test):
+        cases = {case["name"]: case.get("folder") for case in test["cases"]}
+        failures = msgspec.convert(test["failures"], list[Failure])
+        return [_with_example(failure.as_bug(folder, cases)) for failure in failures]
+    entries = bug_entry.read(folder.path)
+    bugs = []
+    for bug in same_bug.within_a_run(list(_violations(folder, results or document(folder.results)))):
+        # A run stores an entry for only its first and its worst violations.
+        if stored := next((entry for entry in entries if _describes(entry, bug)), None):
+            entries.remove(stored)
+        bugs.append(replace(bug, entry=stored or bug.entry))
+    return bugs
+
+
+def events(folder: RunFolder) -> Sequence[Event]:
+    """Return a run's history; it is empty if there is none."""
+    try:
+        return checker.read(folder.history).events
+    except (HistoryError, OSError):
+        return ()
+
+
+def evidence(folder: RunFolder, claim: str) -> Mapping[str, Any]:
+    """Return a run's first violation of a claim. The checker leaves a wait that ran out undecided."""
+    results = results_of(document(folder.results))
+    if (found := explanation.first_violation(results, claim)) is not None:
+        return found[1]
+    undecided = results.claims.get(claim)
+    if undecided is None or not undecided.findings:
+        return {}
+    return replace(undecided.findings[0], verdict=Verdict.INVALID).to_dict()
+
+
+def _with_example(bug: Bug) -> Bug:
+    """Return a test's bug with the entry and the violation that its example has stored."""
+    example = RunFolder(bug.folder)
+    if not example.test.exists():
+        bug = replace(bug, evidence=evidence(example, bug.claim))
+    entry = next((entry for entry in bug_entry.read(bug.folder) if entry.id == bug.id), bug.entry)
+    return replace(bug, entry=entry, also=tuple(map(_with_example, bug.also)))
+
+
+def _describes(entry: bug_entry.BugEntry, bug: Bug) -> bool:
+    cited = (violations.cited(part.evidence) for part in bug.parts if part.claim == entry.claim)
+    return any(not (calls and entry.cited) or not calls.isdisjoint(entry.cited) for calls in cited)
+
+
+def _violations(folder: RunFolder, results: Mapping[str, Any]) -> Iterator[Bug]:
+    """Yield each violation of a run, with its marks. Which check notices a bug is chance."""
+    if not (violated := results_of(results).violated):
+        return
+    stored, history = StoredRun(folder), History.of(events(folder))
+    steps: Sequence[Step] = ()
+    if asserted.CLAIM in violated:
+        with contextlib.suppress(UserError, ScenarioError):
+            steps = stored.scenario.workload.steps or ()
+    system, library = lock_of(folder)
+    requests = LibraryRun(history.events, stored.wire) if library else None
+    for bug in violations.of_run(results, history.events, system, library, steps):
+        finding = finding_of(bug.evidence, bug.claim)
+        blame = requests and requests.blame(finding)
+        marks = [*bug.marks, *(bug_marks.of_violation(blame) if blame else ())]
+        is_of_client = blame and mistakes.blames_client(mistakes.recognize(blame))
+        if history.events and is_safety(bug.claim) and not bug.repeat and not is_of_client:
+            found = diagnose(finding, history, stored.diagnosis_options.promises)
+            marks += [bug_marks.of_diagnosis(bug.claim, found.name, found.cause)] if found else []
+        yield replace(bug, marks=tuple(marks), folder=folder.path)
