@@ -9,6 +9,7 @@ from checker.faults.traits import Row, traits
 NO_FAULT, FAILOVERS = Row.NO_FAULT.value, Row.FAILOVERS.value
 KILLS, PARTITIONS, PAUSES = Row.KILLS.value, Row.PARTITIONS.value, Row.PAUSES.value
 CLOCKS, POWER = Row.CLOCKS.value, Row.POWER.value
+FULL_CRASHES, STOPS = Row.FULL_CRASHES.value, Row.STOPS.value
 CLIENT_KILLS, CLIENT_PAUSES = Row.CLIENT_KILLS.value, Row.CLIENT_PAUSES.value
 ROWS = tuple(row.value for row in Row)
 #: The events that chances are counted across, although they are not kinds of fault.

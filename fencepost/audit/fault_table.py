@@ -39,11 +39,14 @@ from fencepost.fault_rows import (
     CLIENT_KILLS,
     CLIENT_PAUSES,
     FAILOVERS,
+    FULL_CRASHES,
     KILLS,
     NO_FAULT,
     PARTITIONS,
     PAUSES,
+    POWER,
     ROWS,
+    STOPS,
     by_row,
     row_of,
 )
@@ -52,6 +55,7 @@ from fencepost.locktest.periods.activity import hits_leader
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import BASICS, LockTestResult, State
 from fencepost.locktest.results.search_figures import SearchFigures
+from fencepost.replays import promise_changes
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, read
@@ -62,7 +66,10 @@ COLUMNS: Mapping[str, Sequence[str]] = {
     column.value: [name for name, claim in checker.CATALOG.items() if claim.audited is column] for column in AuditColumn
 }
 #: The version of these rules. Under earlier ones, every fault of a run shares its passes; see `FaultTable.as_stated`.
-RULES = 3
+RULES = 4
+#: If one of these faults took effect, a lock must have been held across it, unless the lock need not survive it.
+_RESTARTS = (KILLS, FULL_CRASHES, POWER, STOPS)
+_OUTAGES = (PARTITIONS, PAUSES)
 _STATES = {
     Verdict.VALID: State.HELD,
     Verdict.INVALID: State.BROKEN,
@@ -117,6 +124,7 @@ class FaultTable:
         self.rows: defaultdict[str, Row] = defaultdict(Row)
         self.has_cluster = False
         self.has_library = False
+        self._survives_restart = False
         #: The chances of all runs, and of those whose histories are stored. A search deletes most of its periods.
         self.chances: dict[str, FaultCounts] = {}
         self._stored: dict[str, FaultCounts] = {}
@@ -125,6 +133,7 @@ class FaultTable:
         self._stories: defaultdict[Path, list[RunFolder]] = defaultdict(list)
         for run in runs:
             self.has_library |= bool(run.section("library"))
+            self._survives_restart |= rules >= RULES and _must_survive_restart(run)
             test = lock_test.read(run.path)
             chances = self._add_run(run) if test is None else self._add_test(run, test)
             self.chances = chance_counts.total([self.chances, chances])
@@ -143,7 +152,9 @@ class FaultTable:
         """The faults without which an audit says little about this kind of lock."""
         if self.has_cluster:
             return KILLS, PARTITIONS, PAUSES
-        return (CLIENT_KILLS, CLIENT_PAUSES) if self.has_library else (KILLS,)
+        if not self.has_library:
+            return (KILLS,)
+        return (KILLS, CLIENT_KILLS, CLIENT_PAUSES) if self._survives_restart else (CLIENT_KILLS, CLIENT_PAUSES)
 
     def missing(self) -> list[str]:
         """Return the basic faults that the audit has not tested."""
@@ -158,24 +169,29 @@ class FaultTable:
                 yield f"leader {name.removeprefix('node ')}"
 
     def unchallenged(self) -> list[str]:
-        """Return the basic faults that ran, and that the lock promises to survive, without a chance of two holders.
+        """Return the faults that ran, and that the lock promises to survive, without a chance of two holders.
 
         A lock that promises to survive none of them must have had that chance elsewhere.
         """
         is_violated = any(row.cells.get(ONE_HOLDER, Cell()).state is State.BROKEN for row in self.rows.values())
         if self._rules < RULES or is_violated:
             return []
-        counted, stored = by_row(self.chances), by_row(self._stored)
+        required = [*self.basic, *_OUTAGES]
+        required += _RESTARTS if self._survives_restart else ()
+        required += [FAILOVERS] if self.has_cluster else []
+        is_ever_exclusive = any(self.count(name).chances for name in ROWS)
+        ran = ((name, self.count(name)) for name in ROWS if name in required and self.times(name))
+        return [name for name, count in ran if not (count.chances or (count.unpromised and is_ever_exclusive))]
 
-        def count(name: str) -> Count:
-            own = stored.get(name, FaultCounts())[ONE_HOLDER]
-            in_all = counted.get(name, FaultCounts())[ONE_HOLDER]  # only this one allows for a case's waiver
-            return replace(in_all, chances=min(own.chances, in_all.chances))
+    def times(self, name: str) -> int:
+        """Return how often a row's event happened. A failover is no fault, so only the chances count it."""
+        return self.rows[name].times or by_row(self.chances).get(name, FaultCounts()).times
 
-        ran = [name for name in self.basic if self.rows[name].times]
-        ran += [FAILOVERS] if self.has_cluster and FAILOVERS in counted else []
-        is_ever_exclusive = any(count(name).chances for name in counted)
-        return [name for name in ran if not (count(name).chances or (count(name).unpromised and is_ever_exclusive))]
+    def count(self, name: str, guarantee: str = ONE_HOLDER) -> Count:
+        """Return the calls of one cell, with only the chances that a stored history has."""
+        stored = by_row(self._stored).get(name, FaultCounts())[guarantee]
+        in_all = by_row(self.chances).get(name, FaultCounts())[guarantee]  # only this one allows for a case's waiver
+        return replace(in_all, chances=min(stored.chances, in_all.chances))
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -258,6 +274,14 @@ class FaultTable:
                 for name in _rows_of(faults) - blamed:
                     self.rows[name].mark(claim, State.HELD, counts=met[name])
         return chances
+
+
+def _must_survive_restart(run: RunFolder) -> bool:
+    """Return whether the lock promises to survive a restart of a server that Fencepost can kill."""
+    if "restart" not in promise_changes.recorded(run).get("survives", ()):
+        return False
+    scenario = StoredRun(run).scenario
+    return scenario.system != "files" and not scenario.servers
 
 
 def _recounted(run: RunFolder, history: checker.History) -> Chances:

@@ -193,9 +193,9 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
 
 def _add_current_rules(audited: Sequence[AuditedRun], stated: _Predicate, found: Verification) -> None:
     """Record in `found` if an audit that passed under earlier rules would not pass now."""
-    if stated.result == PASSED and (unchallenged := table_of(audited).unchallenged()):
+    if stated.result == PASSED and (missing := table_of(audited).missing()):
         found.result = WARNED
-        reason = f"a second holder had no chance to show across {', '.join(unchallenged)}"
+        reason = f"a second holder had no chance to show across {', '.join(missing)}"
         found.facts.append(("warning", f"under the current rules this audit would not pass: {reason}"))
 
 

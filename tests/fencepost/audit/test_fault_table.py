@@ -91,11 +91,12 @@ FREE = "{after: hit.healed, at: 2s, client: 0, do: release}"
 ALL = {"one holder", "tokens grow", "true answers", "serves again"}
 
 
-def simulated(path, steps, fault):
+def simulated(path, steps, fault, nodes=3):
     path.mkdir(exist_ok=True)
     run = RunFolder(path)
     nemesis = f"[{{id: hit, fault: {fault}, after: own, at: 1s, for: 1s}}]"
-    run.scenario.write_text(f"place: sim\nnodes: 3\nworkload: {{steps: [{', '.join(steps)}]}}\nnemesis: {nemesis}")
+    workload = f"{{steps: [{', '.join(steps)}]}}"
+    run.scenario.write_text(f"place: sim\nnodes: {nodes}\nworkload: {workload}\nnemesis: {nemesis}")
     done = simulate(load(run.scenario))
     run.history.write_bytes(msgspec.json.Encoder().encode_lines(done.events))
     run.results.write_text(json.dumps(done.results.to_dict()))
@@ -139,3 +140,19 @@ def test_a_failover_needs_a_chance_in_a_stored_history_if_the_lock_promises_to_s
     table = table_of(test, tmp_path)
     assert table.rows["node kills"].cells["one holder"].state is State.HELD
     assert table.unchallenged() == ["failovers"] * missing
+
+
+@pytest.mark.parametrize(
+    ("steps", "fault", "survives", "missing"),
+    [
+        ([OWN, FREE], "kill", ["restart"], {"node kills"}),
+        ([OWN, RIVAL, FREE], "kill", ["restart"], set()),
+        ([OWN, FREE], "kill", [], set()),
+        ([OWN, FREE], "stop", ["restart"], {"node kills", "clean restarts"}),
+        ([OWN, FREE], "pause", [], {"node pauses"}),
+    ],
+)
+def test_a_library_needs_a_chance_across_what_it_promises_to_survive(tmp_path, steps, fault, survives, missing):
+    run = simulated(tmp_path, steps, f"{fault}, target: n1", nodes=1)
+    run.versions.write_text(json.dumps({"library": {"promises": {"survives": survives}}}))
+    assert set(FaultTable([run]).missing()) == {"client kills", "client pauses", *missing}
