@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from checker.claims.catalog import CATALOG, EXCLUSION
 from checker.verdict import ClaimResult
@@ -15,6 +15,14 @@ _FIELD = re.compile(r"\{(\w+)( [^}]+)?\}")
 def exempted_overlaps(claims: Mapping[str, ClaimResult]) -> Counter[str]:
     """Return how often a lock had too many holders without breaking its promises, by reason."""
     return sum((Counter(claims[name].exempted) for name in EXCLUSION if name in claims), Counter())
+
+
+def exempt_outage(claims: Mapping[str, ClaimResult]) -> Iterator[str]:
+    """Yield the longest outage that a fault exempts, since the pass of its check reads as if there was none."""
+    if outages := [one for result in claims.values() for one in result.exempt_outages]:
+        longest = max(outages, key=lambda one: one.last_s - one.first_s)
+        more = f"; the longest of {len(outages):,} exempt outages" if len(outages) > 1 else ""
+        yield f"{longest.message}, which a fault may explain: {longest.fault}{more}"
 
 
 def describe(claim: str, result: ClaimResult) -> str:

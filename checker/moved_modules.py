@@ -21,7 +21,6 @@ _MOVES = {
     ("fencepost.runs", "fencepost.runs.results"): (
         "analysis",
         "bug_report",
-        "caveats",
         "node_evidence",
         "outcome",
         "result_entry",
@@ -67,10 +66,8 @@ _MOVES = {
     ),
     ("fencepost.locktest", "fencepost.locktest.results"): (
         "html_report",
-        "junit",
         "merged_outcome",
         "result",
-        "terminal",
     ),
     ("fencepost.locktest", "fencepost.diagnosis"): (
         "blame",

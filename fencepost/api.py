@@ -11,11 +11,11 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from checker import COVERAGE, Finding, Results, Verdict, read
+from checker import Finding, Results, Verdict, read
 from checker.severity import headline_of
 from cluster.plurals import counted
 from fencepost import command_hints
@@ -23,11 +23,14 @@ from fencepost.command_hints import CALLED, NAME
 from fencepost.exits import Exit, UserError
 from fencepost.import_isolation import own_packages
 from fencepost.locktest.results import result as locktest
-from fencepost.locktest.results.terminal import details
+from fencepost.locktest.results import summary as test_summary
+from fencepost.output import terminal
+from fencepost.output.summary import Summary
 from fencepost.report import bug_entry, explanation
+from fencepost.results import of_run
+from fencepost.results.bug import Bug
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
-from fencepost.runs.results.caveats import caveats
 from fencepost.stored_results import results_of
 
 
@@ -56,8 +59,8 @@ class Result:
 
     @property
     def caveats(self) -> tuple[str, ...]:
-        """The limits of the verdict: exempted cases, skipped faults, exceptions, and claims with nothing to judge."""
-        return caveats(self.results)
+        """The limits of the verdict: exempted cases, skipped faults, exceptions, and what no call could have shown."""
+        return tuple(of_run.result_of(self.results).caveats)
 
     @property
     @own_packages()
@@ -79,29 +82,23 @@ class Result:
     @own_packages()
     def explain(self, width: int = 100) -> str:
         """Return the entry of each bug, as `fencepost explain` prints it, or say why there is no verdict."""
-        return "\n".join(self._explanation(width))
+        test = locktest.read(self.folder)
+        summary = self._of_run() if test is None else test_summary.of(test)
+        entries = (f"{bug.entry.text(width)}\n" for bug in summary.bugs)
+        return "\n".join([*entries, *terminal.lines(replace(summary, bugs=()), width=width)])
 
-    def _explanation(self, width: int) -> Iterator[str]:
-        if (test := locktest.read(self.folder)) is not None:
-            yield from details(test)
-            return
-        if self.failure is not None:
-            yield f"Fencepost failed: {self.failure}"
-        folder = RunFolder(self.folder)
-        for _, finding in explanation.in_reading_order(self.results)[:1]:
-            entries = [entry for entry in bug_entry.read(self.folder) if entry.steps]
-            for entry in entries or [
-                bug_report.entry_of(bug_report.recorded(folder, finding, read(self.history).events))
-            ]:
-                yield from (entry.text(width), "")
-        if self.results.coverage_short:
-            yield from (f"too little was tested: {one.message}" for one in self.results.claims[COVERAGE].findings)
-        for name, claim in self.results.claims.items():
-            if claim.verdict is Verdict.UNKNOWN and name != COVERAGE:
-                yield f"{name} is unknown: {claim.findings[0].message if claim.findings else 'evidence is missing'}"
-        yield from (f"note: {caveat}" for caveat in self.caveats)
-        yield f"seed {self.seed}; to open the report: {command_hints.command(['open', str(self.folder)])}"
-        yield f"again: {command_hints.command(['repro', str(self.folder / 'repro.yaml')])}"
+    def _of_run(self) -> Summary:
+        entries = [entry for entry in bug_entry.read(self.folder) if entry.steps]
+        for _, finding in [] if entries else explanation.in_reading_order(self.results)[:1]:
+            recorded = bug_report.recorded(RunFolder(self.folder), finding, read(self.history).events)
+            entries.append(bug_report.entry_of(recorded))
+        footer = [
+            ("Replay", command_hints.command(["repro", str(self.folder / "repro.yaml")])),
+            ("Report", command_hints.command(["open", str(self.folder)])),
+        ]
+        result, bugs = of_run.result_of(self.results, self.failure), list(map(Bug, entries))
+        news = headline_of(self.results)
+        return Summary(result, news, f"seed {self.seed}", bugs=bugs, footer=footer, word=self.verdict.upper())
 
 
 def run(

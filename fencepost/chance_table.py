@@ -49,11 +49,6 @@ class ChanceTable:
         yield from ("   ".join(map(str.ljust, row, widths)).rstrip() for row in table)
         yield from (line for note in self.notes for line in textwrap.wrap(note, WIDTH))
 
-    def markdown(self) -> Iterator[str]:
-        if self.rows:
-            headings, *rows = (f"| {' | '.join(row)} |" for row in (self.headings, *self.rows))
-            yield from ("\n## Chances\n", headings, "|---" * len(self.headings) + "|", *rows, "", " ".join(self.notes))
-
 
 def _cell(fault: FaultCounts, guarantee: str) -> str:
     if guarantee not in fault.guarantees:

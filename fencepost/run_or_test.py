@@ -35,14 +35,17 @@ def run(
     *,
     find_line: bool = True,
     file_bugs: FileBugs | None = None,
-    with_bugs: bool = True,
+    with_summary: bool = True,
+    verbose: bool = False,
     **run_options: Any,
 ) -> Outcome:
     """Run the scenario, or all its cases if it has a `test` field, and return the outcome. Raises UserError."""
     if scenario.test is None:
         on_violation = None if file_bugs is None else partial(_file_early, file_bugs)
-        return runner.run(scenario, store, console, find_line=find_line, on_violation=on_violation, **run_options)
-    _, outcome = locktest.run(scenario, store, console, file_bugs=file_bugs, with_bugs=with_bugs)
+        return runner.run(
+            scenario, store, console, find_line=find_line, on_violation=on_violation, verbose=verbose, **run_options
+        )
+    _, outcome = locktest.run(scenario, store, console, file_bugs=file_bugs, with_summary=with_summary, verbose=verbose)
     return outcome
 
 

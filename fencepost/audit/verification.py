@@ -31,10 +31,10 @@ from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result, t
 from fencepost.exits import Exit, UserError
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.results.verdict import judged
+from fencepost.results.of_run import caveats
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import stored_secrets
-from fencepost.runs.results.caveats import caveats
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
@@ -385,9 +385,9 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, judge: _Judge
                 found.problems.append(
                     f"{name}: {case.name} states {claim} as {stated}, but its history gives {verdict}"
                 )
-    if (decision := decide(test)).violated:
+    if (result := judged(test)).all_bugs:
         return Status.VIOLATION
-    return Status.PASSED if any(case.folder for case in test.cases) and not decision.gaps else Status.UNKNOWN
+    return Status.PASSED if any(case.folder for case in test.cases) and not result.doubts else Status.UNKNOWN
 
 
 def _proved(run: RunFolder) -> dict[str, str]:

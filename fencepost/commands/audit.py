@@ -24,9 +24,10 @@ from fencepost.commands.app import (
 from fencepost.commands.fail_on import ANY, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.output import terminal
 from fencepost.report import bug_entry
 from fencepost.scenario import release_artefacts
-from fencepost.suites import tables
+from fencepost.suites import page
 from fencepost.terminal_escaping import indented
 
 _STYLES = {PASSED: "bold green", WARNED: "bold yellow", FAILED: "bold red"}
@@ -96,7 +97,7 @@ def audit_run(
         keep_data=keep_data,
         hosts=hosts,
     )
-    console.print(tables.runs_table(audit.summary, audit.summary.entries), soft_wrap=True)
+    bug_entry.show(list(terminal.lines(page.summary_of(audit.summary)))[:-1], console)
     for number, (entry, run) in enumerate(audit.bugs(), 1):
         report = ("Report", str(out / audit_folder.RUNS / str(run.folder) / "report.html"))
         replay = command(["repro", str(run.repro_of(entry.id)), *audit.replay_options])

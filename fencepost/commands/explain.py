@@ -23,7 +23,7 @@ from fencepost.exits import Exit, Finished, UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
 from fencepost.locktest.results import result
-from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.results.verdict import result_of
 from fencepost.report import bug_entry, phrases
 from fencepost.report import explanation as story
 from fencepost.run_folder import RunFolder
@@ -153,9 +153,9 @@ def _failure(
     if not failures:
         what = "no failure" if claim is None else f"no failure of {claim}"
         lines = [f"{folder}: the test has {what}; its verdict is {test.verdict}"]
-        for gap in decide(test).gaps:
-            where = f" (in {folder / gap.case.folder})" if gap.case and gap.case.folder else ""
-            lines.append(f"Undecided: {vocabulary.plain(gap.reason)}{where}")
+        for case in result_of(msgspec.structs.replace(test, folder=str(folder))).walk():
+            where = f" (in {case.folder})" if case.folder else ""
+            lines += (f"{gap.kind.label}: {gap.reason}{where}" for gap in case.gaps if gap in case.doubts)
         bug_entry.show([*map(indented, lines), *_exempted_in_cases(test, folder, claim)], make_console(as_json))
         raise Finished(Exit.VALID)
     if number > len(failures):

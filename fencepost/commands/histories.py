@@ -232,10 +232,6 @@ def check(
         is_default = names is None and model is None and not recorded
         if not quiet and is_default and results.claims.keys().isdisjoint(("available", "recovery")):
             lines.append("not checked availability; select it with --claims available,errors,timely")
-        if request.cut_short is not None and code is not Exit.VIOLATED:
-            lines.append(verdicts.no_verdict_line(results, "UNKNOWN: the run did not finish"))
-        else:
-            lines = [*([] if quiet else [verdicts.summary_line(results)]), *lines, verdicts.verdict_line(results)]
         if request.cut_short is not None:
             lines.append(indented(f"cut short   {request.cut_short}"))
         if found.ignored:
@@ -243,7 +239,9 @@ def check(
 
             lines += ignored_lines(found.ignored)
             document = {**document, "ignored": [str(file) for file in found.ignored]}
-        verdicts.show(lines, err=as_json)
+        is_unfinished = request.cut_short is not None and code is not Exit.VIOLATED
+        news = f"the run did not finish; until then, {results.verdict}" if is_unfinished else verdicts.news(results)
+        verdicts.show([*lines, verdicts.last_line(document["verdict"], news, results.seconds)], err=as_json)
         extras: list[Callable[[], Iterable[str]]] = []
         if report is not None:
             extras.append(lambda: checking.write_report(report, events, document, request))

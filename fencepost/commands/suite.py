@@ -34,9 +34,11 @@ from fencepost.commands.simulation_options import EngineOption, engine_named
 from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted as accepted_file
 from fencepost.findings import damage
+from fencepost.output import terminal
+from fencepost.report import bug_entry
 from fencepost.store import layout
 from fencepost.suites import entry_runner as suites
-from fencepost.suites import findings_update, latest_releases, local_workers, page, runner, tables, unfinished_runs
+from fencepost.suites import findings_update, latest_releases, local_workers, page, runner, unfinished_runs
 from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.finding_replays import FindingReplays
@@ -171,7 +173,7 @@ def suite(
     journal.interrupted = replays.interrupted
     plan.kept_s = sum(replays.unfinished_s.values())
     try:
-        entries = runner.run(plan, journal, folder, progress, width, cluster, filing=filing)
+        entries = runner.run(plan, journal, folder, progress, width, cluster, filing=filing, verbose=verbose)
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
     if not journal.interrupted:
@@ -195,10 +197,11 @@ def suite(
     if not journal.interrupted:
         found = replace(found, notes=(*found.notes, *plan.notes()))
     journal.end(result.exit)
-    tables.show(result, found, console)
+    shown = page.summary_of(result, found, journal.spent_s())
     if (written := page.store(journal.path, result, found)) is not None:
-        console.print(f"Report: {escape_controls(str(written))}", markup=False, highlight=False, soft_wrap=True)
-    _warn(filter(None, (found.problem, *found.notes)), console)
+        shown = replace(shown, footer=[("Report", str(written))])
+    *lines, last_line = terminal.lines(shown, verbose=verbose)
+    bug_entry.show(["", *lines], console)
     for path, write in reports.writers(result, found):
         try:
             write_file(path, write)
@@ -208,7 +211,7 @@ def suite(
             _warn([str(problem)], console)
     if on_new is not None:
         _warn(findings_update.announce(on_new, found, where), console)
-    console.print(tables.last_line(result, found.news(result), journal.spent_s()), soft_wrap=True)
+    bug_entry.show([last_line], console)
     if as_json:
         print_json(result.to_dict() | found.to_dict())
     raise Finished(result.exit)

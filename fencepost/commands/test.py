@@ -36,7 +36,8 @@ from fencepost.findings import accepted
 from fencepost.locktest import runner
 from fencepost.locktest.clusters import upgrades
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results import html_report, junit, markdown, terminal
+from fencepost.locktest.results import html_report, summary
+from fencepost.output import junit, markdown
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import container_fields
 from fencepost.scenario.lock_test import A_BUDGET, A_LEASE, BUDGET_NS_MIN, LEASE_MS, LEASES_MS, LockTestSpec
@@ -118,7 +119,7 @@ def run_test(
     quiet: QuietOption = False,
     verbose: Annotated[
         bool,
-        typer.Option("--verbose", "-v", help="Also print the requests, the results by fault, and the log on stderr."),
+        typer.Option("--verbose", "-v", help="Also print all notes and tables, and the log on stderr."),
     ] = False,
     as_json: JsonOption = False,
 ) -> None:
@@ -166,13 +167,13 @@ def run_test(
         elif quiet:
             print(f"{result.verdict.upper():<12}{result.folder}")
         if junit_file is not None:
-            write_file(junit_file, lambda path: junit.write(path, result))
+            write_file(junit_file, lambda path: junit.write(path, summary.of(result)))
         if html_file is not None:
             write_file(html_file, lambda path: write_text(path, html_report.render(result, path.parent)))
         if markdown_file is not None:
-            write_file(markdown_file, lambda path: write_text(path, markdown.page(result)))
+            write_file(markdown_file, lambda path: write_text(path, markdown.page(summary.of(result, drawn=True))))
     if late.first is not None:  # the result is complete, but a script must not go on after Ctrl-C
-        console.out(f"{terminal.last_line(result)}; {late.first} came after the test had ended", highlight=False)
+        console.out(f"{summary.of(result).headline}; {late.first} came after the test had ended", highlight=False)
         raise Finished(result.exit_code or Exit.UNKNOWN)
     raise Finished(result.exit_code)
 

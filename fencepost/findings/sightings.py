@@ -19,11 +19,11 @@ from fencepost.atomic_files import document
 from fencepost.findings import accepted
 from fencepost.findings.finding import Finding, SuiteRunCounts
 from fencepost.results.bug import Bug
+from fencepost.results.of_run import below_floor
 from fencepost.results.signature import TEST_KINDS, Signature, lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import containers
 from fencepost.runs.results import stored_bugs
-from fencepost.runs.results.caveats import below_floor
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.stored_results import results_of

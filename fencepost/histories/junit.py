@@ -1,29 +1,31 @@
-"""Writes the outcomes of `fencepost check` as JUnit XML, with one test case per history."""
+"""The outcomes of `fencepost check` as JUnit XML, with one test case per history."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 
-from junitparser import Error, Failure, TestCase
-
-from fencepost.exits import Exit
 from fencepost.histories.outcome import LABELS, Outcome
-from fencepost.junit_file import write_suite, xml_safe
+from fencepost.output import junit
+from fencepost.output.summary import Summary
+from fencepost.results.gap import Gap, Kind
+from fencepost.results.of_run import result_of
+from fencepost.results.result import Result
+from fencepost.stored_results import results_of
 
 
 def write(path: Path, outcomes: Iterable[Outcome]) -> None:
-    """Write the file. As in a suite, a history without a verdict is an error rather than a failure. Raises OSError."""
-    write_suite(path, "fencepost check", map(_case, outcomes))
+    """Write the file. Raises OSError."""
+    result = Result(children=list(map(_result, outcomes)), name="fencepost check")
+    junit.write(path, Summary(result, result.verdict))
 
 
-def _case(outcome: Outcome) -> TestCase:
-    case = TestCase(xml_safe(outcome.path), classname="check", time=round(outcome.document.get("seconds", 0), 3))
-    if reasons := outcome.reasons:
-        element = Failure if outcome.code in (Exit.VIOLATED, Exit.COVERAGE) else Error
-        result = element(message=xml_safe(reasons[0].partition("\n")[0]), type_=LABELS[outcome.code])
-        result.text = xml_safe("\n\n".join(reasons))
-        case.result = [result]
-    if warnings := outcome.document.get("warnings"):
-        case.system_err = xml_safe("\n".join(f"warning: {warning}" for warning in warnings))
-    return case
+def _result(outcome: Outcome) -> Result:
+    checked = results_of(outcome.document)
+    result = result_of(checked)
+    if ending := outcome.document.get("error") or outcome.document.get("cut_short"):
+        result = replace(result, gaps=[Gap(Kind.of(outcome.code), ending), *result.gaps])
+    message = "".join(outcome.reasons[:1]).partition("\n")[0]
+    status = LABELS[outcome.code]
+    return replace(result, status=status, message=message, seconds=checked.seconds, test_id=("check", outcome.path))

@@ -99,12 +99,8 @@ def _summary(outcomes: Sequence[Outcome], ignored: Sequence[Path], seconds: floa
     if (more := len(warned) - verdicts.FINDINGS_MAX) > 0:
         yield verdicts.row("warning", f"and {more:,} more; --json lists them")
     yield from ignored_lines(ignored)
-    yield verdicts.row(
-        "histories", ", ".join(f"{count:,} {name}" for name, count in _counts(outcomes).items() if count)
-    )
-    code = worst(outcome.code for outcome in outcomes)
-    verdict = typer.style(_VERDICTS.get(code, "unknown").upper(), fg=_COLOURS.get(code, "yellow"), bold=True)
-    yield verdicts.row("verdict", verdict + verdicts.dim(f"  (checked in {seconds:.2f} s)"))
+    counts = ", ".join(f"{count:,} {name}" for name, count in _counts(outcomes).items() if count)
+    yield verdicts.last_line(document(outcomes, ignored)["verdict"], counts, seconds)
 
 
 def ignored_lines(ignored: Sequence[Path]) -> list[str]:

@@ -34,12 +34,13 @@ from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results import bug_entries, html_report, result, terminal
+from fencepost.locktest.results import bug_entries, html_report, result, summary
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.running import case_directories, kept_data
 from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Context, Strategy
+from fencepost.output import terminal
 from fencepost.remote.sessions import Workers
 from fencepost.replays.reduction.stored import BUDGET_S, applies_to
 from fencepost.report.bug_entry import WIDTH
@@ -72,12 +73,12 @@ def run(
     verbose: bool = False,
     dask: DaskPool | None = None,
     file_bugs: FileBugs | None = None,
-    with_bugs: bool = True,
+    with_summary: bool = True,
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
     With `exit_first`, the test ends at the first confirmed failure that is not tolerated. With `dask`, its workers run
-    the cluster cases. A suite passes `file_bugs`. Without `with_bugs`, the caller prints the confirmed bugs.
+    the cluster cases. A suite passes `file_bugs`. Without `with_summary`, the caller prints the result.
     """
     subject = subject_of(host_turn.with_limits(scenario))
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
@@ -123,7 +124,8 @@ def run(
                 done, outcome = test.unwritten(scenario, unwritable(folder.path, problem))
             if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
                 console.print(tables.row("not stored", files), soft_wrap=True)
-            terminal.show(done, console, verbose=verbose, with_bugs=with_bugs)
+            if with_summary:
+                terminal.show(summary.of(done), console, verbose=verbose)
         return done, outcome
 
     with contextlib.ExitStack() as turn:
@@ -211,7 +213,7 @@ class _Test:
         known: object = set(), []
         announced = set[str]()
         while True:
-            await asyncio.sleep(terminal.LIVE_INTERVAL_S)
+            await asyncio.sleep(summary.LIVE_INTERVAL_S)
             if work.cancelling():
                 self.progress.doing = "stopping the clients and servers"
             elif shortage := await asyncio.to_thread(disk_space.shortage, self._context.folder.path):
@@ -237,7 +239,7 @@ class _Test:
             for failure in so_far.failures:
                 ids = {part.id for part in failure.parts}
                 if printed.isdisjoint(ids):
-                    terminal.show_confirmed(failure, console)
+                    summary.show_confirmed(failure, console)
                 printed |= ids
             self.progress.bugs = len(so_far.failures)
             if self._stories.wanted(so_far, log, self.checkpoints.known):

@@ -96,7 +96,7 @@ class Summary:
 
     def _reasons(self, kind: Kind) -> Iterator[str]:
         """Yield the result's own gaps of one kind, and an example of its children's that differ only in figures."""
-        yield from dict.fromkeys(gap.reason for gap in self.result.gaps if gap.kind is kind)
+        yield from dict.fromkeys(gap.reason for gap in self.result.gaps if gap.kind is kind and gap.reason != self.news)
         if kind is Kind.DETAIL:  # each child's own report has them
             return
         alike: dict[str, dict[str, str]] = {}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from rich.console import Console
@@ -51,8 +52,9 @@ def _children(summary: Summary, width: int) -> Iterator[str]:
 
 
 def _paragraphs(label: str, text: str, width: int) -> Iterator[str]:
-    for paragraph in text.splitlines():
-        yield from wrapped(label, paragraph, width)
+    for paragraph in filter(str.strip, text.split("\n")):
+        # GitHub Actions obeys a line that starts with two colons, however far it is indented.
+        yield from wrapped(label, re.sub(r"^\s*::", r"\\x3a:", paragraph), width)
         label = " " * len(label)
 
 

@@ -18,9 +18,13 @@ from typing import Any
 from cluster import places
 from cluster.plurals import counted
 from fencepost.evidence import SAMPLE, Evidence, ruled_out
-from fencepost.exits import Exit, worst
+from fencepost.exits import Exit
+from fencepost.output.summary import Summary
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results import result as results
+from fencepost.results.bug import Bug
+from fencepost.results.gap import Gap, Kind
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import Scenario
@@ -155,16 +159,21 @@ class Replay:
         return not self.untried or (self.times is not None and self.times < self.situations)
 
     @property
+    def as_result(self) -> results.Result:
+        """Another bug fails a replay too. A run without the bug's situation is no gap if enough others had it."""
+        failed = (trial for trial in self.trials if trial.shown in (Shown.SAME_BUG, Shown.OTHER_BUG))
+        bugs = [Bug(trial.entry or BugEntry("", trial.shown)) for trial in failed]
+        gaps = [Gap(Kind.FAILED, outcome.failure) for outcome in self.outcomes if outcome.failure]
+        if self.result is Result.DID_NOT_HAPPEN and not bugs:
+            is_undecided = self.signal or self._count(Shown.NO_VERDICT)
+            gaps.append(Gap(Kind.UNDECIDED if is_undecided else Kind.TOO_LITTLE, self.reason))
+            if self.stopped is not None:
+                gaps.append(Gap(Kind.of(self.stopped[0]), self.stopped[1]))
+        return results.Result(bugs, gaps)
+
+    @property
     def exit(self) -> Exit:
-        """The exit code. Another bug gives 1 too."""
-        if self.seen or self._count(Shown.OTHER_BUG):
-            return Exit.VIOLATED
-        if any(outcome.failure for outcome in self.outcomes):
-            return Exit.HARNESS
-        if self.result is Result.NOT_REPRODUCED:
-            return Exit.VALID
-        code = Exit.UNKNOWN if self.signal or self._count(Shown.NO_VERDICT) else Exit.COVERAGE
-        return code if self.stopped is None else worst([code, self.stopped[0]])
+        return self.as_result.exit
 
     @property
     def repetition(self) -> Repetition:
@@ -173,7 +182,6 @@ class Replay:
 
     def describe(self) -> str:
         """Return the verdict and its reason, in one line."""
-        verdict = {Exit.VALID: "VALID", Exit.VIOLATED: "INVALID"}.get(self.exit, "UNKNOWN")
         parts = [self.reason]
         if other := self._count(Shown.OTHER_BUG):
             parts.append(f"{counted(other, 'run')} showed another bug")
@@ -181,7 +189,7 @@ class Replay:
             parts.append(f"it showed in {self.evidence.failures} of {self.evidence.chances} before")
         if self.stopped is not None:
             parts.append(f"no further run could start: {self.stopped[1]}")
-        return self.conclusion or f"{verdict}: {'; '.join(parts)}"
+        return self.conclusion or Summary(self.as_result, "; ".join(parts)).headline
 
     def to_dict(self) -> dict[str, Any]:
         return self.repetition.to_dict() | {

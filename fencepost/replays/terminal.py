@@ -10,11 +10,15 @@ from rich.console import Console
 from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.evidence import Risk
+from fencepost.output import terminal
+from fencepost.output.summary import Summary
 from fencepost.replays import reports
 from fencepost.replays.decision import EDITED, NEVER_FAILED, RUNS_MAX, Replay, Result
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report import bug_entry
-from fencepost.runs.results import essentials, tables
+from fencepost.results.bug import Bug
+from fencepost.results.gap import Gap, Kind
+from fencepost.runs.results import summary, tables
 from fencepost.scenario import Scenario
 from fencepost.terminal_escaping import indented
 
@@ -54,16 +58,16 @@ class Display:
         if self._is_brief(outcome.scenario, replay):
             self.say(f"run {len(replay.trials)}: {_what_showed(trial)}  {outcome.folder.path}")
         elif outcome.scenario.test is None:  # a test prints its own summary
-            self.console.print(tables.outcome_table(outcome, verbose=self.verbose), soft_wrap=True)
+            terminal.show(summary.of(outcome, verbose=self.verbose), self.console, verbose=self.verbose)
 
     def end(self, replay: Replay) -> None:
-        if self._is_brief(replay.outcomes[0].scenario, replay):
-            bug_entry.show(_evidence(replay), self.console)
         if replay.doubt == NEVER_FAILED and not replay.seen:
             self.say("If it fails on the code with the bug, record that in its file, as `reproduces: {seen: 1 of 1}`")
         if replay.withdrawn == EDITED:
             self.say("If it still fails on the code with the bug, use the repro.yaml of that run")
-        if replay.bug is not None or replay.conclusion:
+        if self._is_brief(replay.outcomes[0].scenario, replay):
+            terminal.show(_summary(replay), self.console)
+        elif replay.bug is not None or replay.conclusion:
             self.say(replay.describe())
         elif (replay.times or 1) > 1:
             self.say(f"rate        {replay.repetition.describe()}")
@@ -130,26 +134,22 @@ def _example(replay: Replay) -> Trial:
     return (*failed, *telling, *replay.trials)[0]
 
 
-def _evidence(replay: Replay) -> Iterator[str]:
+def _summary(replay: Replay) -> Summary:
+    """Return the summary of the most telling run, with the verdict and the bugs of the whole replay."""
     example = _example(replay)
-    outcome = example.outcome
-    yield ""
-    if 0 < len(outcome.steps) <= STEPS_MAX:
-        yield from (*map(indented, outcome.steps), "")
-    if replay.entry is not None:
-        yield from (*replay.entry.lines(), "")
-    for entry in example.others if replay.seen else ():
-        if entry.is_diagnosed:  # beside the bug, a check's bare finding is its aftermath
-            yield from ("Also failed:", *entry.lines(), "")
+    run = summary.of(example.outcome)
+    bugs = [] if replay.entry is None else [Bug(replay.entry)]
+    # Beside the bug, a check's bare finding is its aftermath.
+    bugs += (Bug(entry, label="Also failed:") for entry in example.others if replay.seen and entry.is_diagnosed)
     without_bug = tuple(trial for trial in replay.trials if trial.shown is Shown.OTHER_BUG)
-    for entry in replace(replay, trials=without_bug).others:
-        yield from ("Another bug:", *entry.lines(), "")
-    if (subject := outcome.folder.subject()) is not None:
-        yield indented(f"Tested: {subject.label}")
-    warnings = () if outcome.results is None else essentials.of(outcome.results).warnings
-    for warning in (*warnings, *map(vocabulary.plain, caveats(replay))):
-        yield indented(f"Warning: {warning}")
-    if outcome.failure is not None:
-        yield indented(f"Log: {outcome.folder.log}")
-    if outcome.folder.report.exists():
-        yield indented(f"Report: {outcome.folder.report}")
+    bugs += (Bug(entry, label="Another bug:") for entry in replace(replay, trials=without_bug).others)
+    gaps = [gap for gap in run.result.gaps if not gap.blocks]
+    gaps += (Gap(Kind.NOTE, vocabulary.plain(caveat)) for caveat in caveats(replay))
+    return Summary(
+        replace(replay.as_result, gaps=[*replay.as_result.gaps, *gaps]),
+        replay.describe().partition(": ")[2],
+        facts=run.facts,
+        text=run.text if len(run.text) <= STEPS_MAX else (),
+        bugs=bugs,
+        footer=[row for row in run.footer if row[0] != "Replay"],
+    )

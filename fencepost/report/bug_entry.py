@@ -269,8 +269,8 @@ def show(lines: Iterable[str], console: Console) -> None:
     for line in lines:
         text = Text(line)
         text.highlight_regex(r"^(\d+\.|NEW|KNOWN) .*|^[A-Z][\w ,]+:", "bold")
-        for verdict, colour in (("VALID", "green"), ("INVALID", "red"), ("UNKNOWN", "yellow")):
-            text.highlight_regex(f"^{verdict}: .*", colour)
+        for verdict, colour in (("VALID|PASSED", "green"), ("INVALID|FAILED", "red"), ("UNKNOWN|WARNED", "yellow")):
+            text.highlight_regex(f"^({verdict}): .*", colour)
         console.print(text, soft_wrap=True)
 
 

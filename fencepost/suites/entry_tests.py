@@ -9,9 +9,10 @@ from msgspec import structs
 
 from checker import chance_counts
 from cluster.plurals import counted
+from fencepost.findings.sightings import REPLAY
 from fencepost.locktest.results import result
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
-from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.results.verdict import judged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 
@@ -100,10 +101,16 @@ def _never_run(tests: Sequence[LockTestResult], ran: Collection[str]) -> dict[st
     return {row: list(names) for row, names in rows.items() if names}
 
 
-def broken_claims(test: LockTestResult) -> list[str]:
-    return list(decide(test).violated)
+def case_counts(entries: Iterable[Entry]) -> tuple[int, int]:
+    """Return how many cases ran, and how many did not. A case counts once for a lock and its server."""
+    tests = [test for test in tests_of(entries) if test.search is None]
+    ran = {(test.library, test.server, case.name) for test in tests for case in test.cases}
+    left_out = {(test.library, test.server, name) for test in tests for row in test.left_out.values() for name in row}
+    return len(ran), len(left_out - ran)
 
 
-def gaps(test: LockTestResult) -> list[str]:
-    """Return the reasons why a test is incomplete."""
-    return [gap.reason if gap.case is None else f"{gap.case.title}: {gap.reason}" for gap in decide(test).gaps]
+def gaps(entry: Entry) -> list[str]:
+    """Return why the entry's test is incomplete. The replay of a finding is meant to stop at its bug."""
+    if REPLAY in entry.run or (test := test_of(entry)) is None:
+        return []
+    return [gap.reason for gap in judged(test).doubts]

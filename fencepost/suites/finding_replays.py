@@ -340,7 +340,7 @@ class FindingReplays:
         elif has_bug:
             replay = replace(replay, doubt=decision.SAME_CODE)
         replay = replace(replay, withdrawn=edit)
-        self.console.print(tables.row("replay", f"{finding.id}  {replay.describe()}"), soft_wrap=True)
+        self.console.print(tables.row("replay", f"{finding.id}  {replay.proof}"), soft_wrap=True)
         if edit:
             return Replayed(last, bool(failures), reason=edit, withdrawn=not failures, is_unfit=True)
         is_passed = passed(replay, others)

@@ -1,34 +1,113 @@
-"""A suite run as one static page, which a CI job can publish."""
+"""The summary of a suite run, and its static page, which a CI job can publish."""
 
 from __future__ import annotations
 
 import base64
 import logging
-import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
 
 from checker.severity import worst_first
-from fencepost import report, vocabulary
+from cluster.plurals import counted
 from fencepost.atomic_files import write_text
-from fencepost.report.bug_entry import BugEntry
+from fencepost.findings.finding import State
+from fencepost.output import html
+from fencepost.output import summary as output
+from fencepost.results.bug import Bug
+from fencepost.results.gap import Gap, Kind
+from fencepost.results.result import Result
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.result_entry import Entry
 from fencepost.store import last_suite
-from fencepost.suites import leads
+from fencepost.suites import entry_tests
 from fencepost.suites.findings_update import SuiteFindings
-from fencepost.suites.summary import Summary
+from fencepost.suites.leads import Lead, abridged
+from fencepost.suites.summary import Summary, result_of
 
 logger = logging.getLogger(__name__)
 
+#: A longer time is given in minutes.
+MINUTES_FROM_S = 180
 
-class _Bug(NamedTuple):
-    id: str
-    state: str
-    urgent: bool
-    entry: BugEntry
-    picture: str | None
-    report: str | None
+
+def summary_of(
+    suite: Summary, found: SuiteFindings | None = None, seconds: float | None = None, *, elsewhere: bool = False
+) -> output.Summary:
+    """Return the summary. Its commands are for this shell or, if it is read `elsewhere`, for another checkout."""
+    found = found or SuiteFindings((), frozenset())
+    gaps = [*suite.result.gaps, *(Gap(Kind.NOTE, note) for note in (found.problem, *found.notes) if note)]
+    if left_out := entry_tests.case_counts(suite.entries)[1]:
+        gaps.append(Gap(Kind.NOT_TESTED, f"{counted(left_out, 'case')}; the next suite run starts there"))
+    group = _word(suite.name)
+    runs = [_run(group, entry, leads) for entry, leads in found.runs(suite)]
+    incomplete = [f"incomplete: {reason}" for reason in suite.gaps[:1]]
+    seconds = suite.seconds if seconds is None else seconds
+    time = f"{seconds:.0f} s" if seconds < MINUTES_FROM_S else f"{seconds / 60:.0f} min"
+    facts = {"Tested": suite.subjects, "Commit": suite.commits}
+    return output.Summary(
+        replace(suite.result, gaps=gaps, children=_each_chance_once(runs), test_id=(group, "the suite is complete")),
+        "; ".join(filter(None, (found.news(suite), *incomplete))),
+        f"{', '.join(_counts(suite.entries))} in {time}",
+        severity=suite.headline,
+        facts=[(label, "; ".join(names)) for label, names in facts.items() if names],
+        lists_children=True,
+        bugs=[_bug(lead, found, elsewhere) for lead in _worst_first(found) if lead.urgent],
+        folded=[_bug(lead, found, elsewhere) for lead in _worst_first(found) if not lead.urgent],
+        rows=list(found.briefs()),
+    )
+
+
+def _run(group: str, entry: Entry, leads: Sequence[Lead]) -> Result:
+    run = result_of(abridged(entry, leads))
+    seed = entry.run.get("seed")
+    details = ", ".join(filter(None, (entry.variant, None if seed is None else f"seed {seed}")))
+    name = f"{entry.name} ({details})" if details else entry.name
+    if leads and run.bugs:
+        filed = [replace(run.bugs[0], entry=lead.entry(elsewhere=True)) for lead in leads]
+        run = replace(run, bugs=filed)
+    if leads and entry_tests.is_test(entry):  # a test is listed once for each of its bugs
+        name += f": {leads[0].finding.signature.claim} {leads[0].finding.signature.id}"
+    file = entry.file.parent.name if entry.file.stem == "repro" else entry.file.stem
+    return replace(run, test_id=(f"{group}.{_word(file)}", name))
+
+
+def _each_chance_once(runs: Sequence[Result]) -> list[Result]:
+    last = {run.folder: run for run in runs}
+    return [run if last[run.folder] is run else replace(run, chances={}) for run in runs]
+
+
+def _word(text: str) -> str:
+    return text.replace(".", "-")  # Jenkins reads a dot as a package
+
+
+def _counts(entries: Sequence[Entry]) -> Iterator[str]:
+    """Yield what the suite has run, the most important first."""
+    tests = entry_tests.tests_of(entries)
+    ran, left_out = entry_tests.case_counts(entries)
+    if cases := ran + left_out:
+        yield f"{ran} of " * bool(left_out) + counted(cases, "case")
+    if faults := sum(sum(test.search.faults.values()) for test in tests if test.search):
+        yield counted(faults, "random fault")
+    if sequences := sum(test.explored for test in tests):
+        yield counted(sequences, "random sequence")
+    runs = sum(entry.folder is not None and not entry_tests.is_test(entry) for entry in entries)
+    if runs or not (cases or faults):
+        yield counted(runs, "scenario run")
+
+
+def _worst_first(found: SuiteFindings) -> list[Lead]:
+    """Return the bugs that are new or fail the suite before the others, and each group by severity."""
+    return sorted(found.leads, key=lambda lead: (not lead.urgent, worst_first(lead.finding.shown.claim)))
+
+
+def _bug(lead: Lead, found: SuiteFindings, elsewhere: bool) -> Bug:
+    state = found.state(lead.finding)
+    entry = replace(lead.entry(elsewhere=elsewhere), id=lead.finding.id)
+    # A finding of an earlier release has no report, and the numbers in its picture are not those of `Seen`.
+    is_current = RunFolder(lead.repro.parent).report.is_file()
+    folder = (lead.repro if is_current else lead.report or lead.repro).parent
+    return Bug(entry, folder=folder, label="KNOWN" if state is State.ONGOING else state.upper())
 
 
 def store(path: Path | None, summary: Summary, found: SuiteFindings) -> Path | None:
@@ -46,41 +125,14 @@ def store(path: Path | None, summary: Summary, found: SuiteFindings) -> Path | N
 
 
 def render(summary: Summary, found: SuiteFindings, directory: Path) -> str:
-    """Return the page. Only its links to full reports, which are relative to `directory`, need other files."""
-    runs = [leads.abridged(*run) for run in found.runs(summary)]
-    page = report.templates().get_template("suite.html")
-    return page.render(
-        summary=summary,
-        found=found,
-        verdict=vocabulary.VERDICTS[summary.verdict],
-        bugs=list(_bugs(found, directory)),
-        runs=[(run, run.caveats, _link(run.folder, directory)) for run in runs],
-    )
+    return html.page(summary_of(summary, found, elsewhere=True), directory, _picture)
 
 
-def _worst_first(found: SuiteFindings) -> list[leads.Lead]:
-    """Return the bugs that are new or fail the suite before the others, and each group by severity."""
-    return sorted(found.leads, key=lambda lead: (not lead.urgent, worst_first(lead.finding.shown.claim)))
-
-
-def _bugs(found: SuiteFindings, directory: Path) -> Iterator[_Bug]:
-    for lead in _worst_first(found):
-        folder, entry = lead.repro.parent, lead.entry(elsewhere=True)
-        link = _link(folder, directory) or _link(lead.report and lead.report.parent, directory)
-        yield _Bug(lead.finding.id, found.state(lead.finding), lead.urgent, entry, _embedded(folder), link)
-
-
-def _embedded(finding: Path) -> str | None:
+def _picture(bug: Bug) -> str | None:
     """Return a finding's picture as the source of an image, in which even a tampered file cannot run a script."""
-    if not RunFolder(finding).report.is_file():  # the numbers in that of an earlier release are not those of `Seen`
+    if not RunFolder(bug.folder).report.is_file():
         return None
     try:
-        return "data:image/svg+xml;base64," + base64.b64encode((finding / "picture.svg").read_bytes()).decode()
+        return "data:image/svg+xml;base64," + base64.b64encode((bug.folder / "picture.svg").read_bytes()).decode()
     except OSError:
         return None
-
-
-def _link(folder: Path | None, directory: Path) -> str | None:
-    if folder is None or not (page := RunFolder(folder).report).is_file():
-        return None
-    return os.path.relpath(page, directory)

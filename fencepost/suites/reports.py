@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from fencepost.atomic_files import has_earlier_output, write_json, write_text
-from fencepost.suites import junit, markdown, metrics, page
+from fencepost.output import junit, markdown
+from fencepost.suites import metrics, page
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.summary import Summary
 
@@ -27,10 +28,11 @@ class Reports:
 
     def writers(self, result: Summary, found: SuiteFindings) -> Iterator[tuple[Path, Callable[[Path], None]]]:
         """Yield each wanted path, and the function that writes the report there. That raises OSError."""
+        summary = page.summary_of(result, found, elsewhere=True)
         writers: list[tuple[Path | None, Callable[[Path], None]]] = [
-            (self.junit, lambda path: junit.write(path, result, found)),
+            (self.junit, lambda path: junit.write(path, summary)),
             (self.summary, lambda path: write_json(path, result.to_dict() | found.to_dict())),
-            (self.markdown, lambda path: write_text(path, markdown.page(result, found))),
+            (self.markdown, lambda path: write_text(path, markdown.page(summary))),
             (self.metrics, lambda path: write_text(path, metrics.page(result, found))),
             (self.html, lambda path: write_text(path, page.render(result, found, path.parent))),
         ]

@@ -12,6 +12,7 @@ from rich.text import Text
 
 from cluster.plurals import counted
 from fencepost import run_or_test
+from fencepost.console import progress
 from fencepost.locktest.planning import time_needed
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
@@ -38,6 +39,7 @@ def run(
     engine: Engine | None = None,
     *,
     filing: EarlyFiling | None = None,
+    verbose: bool = False,
 ) -> list[Entry]:
     """Run the suite's plan, and return one result entry per planned run. Raises EngineError.
 
@@ -89,7 +91,7 @@ def run(
         interrupted = local_workers.run(plan, jobs, store, spent_s, report, filing, budget.forecast)
     else:
         interrupted = _run_sequentially(
-            plan, partial(_run_aloud, store, console, filing), console, spent_s, ended, budget
+            plan, partial(_run_aloud, store, console, filing, verbose), console, spent_s, ended, budget
         )
     if not interrupted:
         entries = list(stories.added_to(entries, plan.left_s(spent_s())))
@@ -105,17 +107,15 @@ def _not_run(plan: Plan, *, interrupted: bool) -> Iterator[Entry]:
         yield Entry(one.file, one.file.stem, Status.NOT_RUN, why, variant=variant)
 
 
-def _run_aloud(store: Path, console: Console, filing: EarlyFiling | None, planned: SuiteEntry) -> Outcome:
-    """Run an entry with its output. Bugs are left to the summary of the suite or audit, which prints each once."""
+def _run_aloud(
+    store: Path, console: Console, filing: EarlyFiling | None, verbose: bool, planned: SuiteEntry
+) -> Outcome:
+    """Run an entry with its progress. Unless `verbose`, its result is left to the summary of the suite or audit."""
     scenario = planned.load()
-    # An audit files nothing, and its summary may leave out expected bugs.
-    is_summarized = filing is not None or not scenario.expect.invalid
-    outcome = run_or_test.run(scenario, store, console, file_bugs=filing, with_bugs=not is_summarized, summary=False)
-    if scenario.test is None:
-        is_brief = is_summarized and outcome.status is Status.VIOLATION and outcome.failure is None
-        brief = tables.row("violated", ", ".join(outcome.results.violated if outcome.results else ()))
-        console.print(brief if is_brief else tables.outcome_table(outcome), soft_wrap=True)
-    return outcome
+    if verbose or scenario.test is not None:
+        return run_or_test.run(scenario, store, console, file_bugs=filing, with_summary=verbose)
+    with progress.shown(progress.Status(f"running {scenario.name}"), console):
+        return run_or_test.run(scenario, store, Console(quiet=True), file_bugs=filing)
 
 
 def _run_sequentially(
@@ -126,12 +126,12 @@ def _run_sequentially(
     ended: Callable[[Job, Entry], None],
     budget: ShortBudget,
 ) -> bool:
-    """Run the jobs one at a time with their full output. Return whether the suite ended early."""
+    """Run the jobs one at a time. Return whether the suite ended early."""
     while (job := plan.next(spent_s())) is not None:
         rest = (
             f", {_minutes(spent_s() / (job.number - 1) * len(plan.left))} to go" if job.number > 1 and plan.left else ""
         )
-        console.rule(f"{job.number} of {max(plan.size, job.number)}: {job.entry.file.stem}{rest}", style="dim")
+        console.print(tables.row(f"{job.number} of {max(plan.size, job.number)}", job.entry.file.stem + rest))
         with time_needed.reported_to(partial(budget.forecast, job)):
             entry, interrupted = run_entry(job.entry, run_one)
         try:

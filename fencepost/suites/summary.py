@@ -3,34 +3,42 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any
 
 from checker import Verdict, severity
 from checker.claims.catalog import of_family
 from checker.claims.claim import Family
 from cluster.plurals import counted
-from fencepost.exits import Exit, worst
+from fencepost.exits import Exit
 from fencepost.findings.sightings import commit_of
+from fencepost.locktest.results import verdict as of_test
 from fencepost.locktest.results.result import LockTestResult
+from fencepost.report.bug_entry import BugEntry
+from fencepost.results import of_run
+from fencepost.results.bug import Bug
+from fencepost.results.gap import Gap, Kind
+from fencepost.results.result import Result
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.stored_results import results_of
 from fencepost.suites import entry_tests
 
 INTERRUPTED = "the suite was interrupted"
 #: The statuses of runs that did not test what they should, and how to say so.
 _GAPS = {
-    Status.BAD_FILE: "had a bad scenario file",
-    Status.HARNESS: "failed in Fencepost",
-    Status.NOT_RUN: "did not take place",
-    Status.UNKNOWN: "had no verdict",
-    Status.COVERAGE: "tested too little",
-    Status.UNMET: "missed an expected violation",
+    Status.BAD_FILE: (Kind.BAD_FILE, "had a bad scenario file"),
+    Status.HARNESS: (Kind.FAILED, "failed in Fencepost"),
+    Status.NOT_RUN: (Kind.NOT_RUN, "did not take place"),
+    Status.UNKNOWN: (Kind.UNDECIDED, "had no verdict"),
+    Status.COVERAGE: (Kind.TOO_LITTLE, "tested too little"),
+    Status.UNMET: (Kind.UNMET, "missed an expected violation"),
 }
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Summary:
     """The results of a suite. `distrust` lists its failed sanity checks (`fencepost.suites.sanity_checks`).
 
@@ -45,27 +53,30 @@ class Summary:
     #: The message about the full disk that interrupted the suite, if one did.
     shortage: str | None = None
 
+    @cached_property
+    def result(self) -> Result:
+        gaps = [Gap(Kind.UNTRUSTED, reason) for reason in self.distrust]
+        if self.shortage:
+            gaps.append(Gap(Kind.FAILED, self.shortage))
+        elif self.interrupted:
+            gaps.append(Gap(Kind.INCOMPLETE, INTERRUPTED))
+        for entry in self.entries:
+            if entry.status is Status.VIOLATION and entry.known is None:  # `distrust` has those of the others
+                gaps += (Gap(Kind.INCOMPLETE, f"{entry.name}: {reason}") for reason in entry_tests.gaps(entry)[:1])
+        return Result(gaps=gaps, children=list(map(result_of, self.entries)), name=self.name)
+
     @property
     def exit(self) -> Exit:
-        """The worst exit code of the runs.
-
-        From worst to best: a violation, a harness failure, a bad file, no verdict, too little coverage.
-        """
-        doubt = Exit.UNKNOWN if self.distrust or self.interrupted else Exit.VALID
-        return worst([Exit.HARNESS if self.shortage else doubt, *(entry.exit for entry in self.entries)])
-
-    @property
-    def verdict(self) -> Verdict:
-        """The word that the last line starts with. As in a test, a tolerated violation is still INVALID."""
-        if self.count(Status.VIOLATION) or self.exit is Exit.VIOLATED:
-            return Verdict.INVALID
-        return Verdict.VALID if self.exit is Exit.VALID and not self.gaps else Verdict.UNKNOWN
+        return self.result.exit
 
     @property
     def gaps(self) -> list[str]:
         """Why the suite may have missed a violation. It is complete if there is no such reason."""
-        runs = (f"{counted(self.count(status), 'run')} {what}" for status, what in _GAPS.items() if self.count(status))
-        return [*([self.shortage or INTERRUPTED] if self.interrupted else []), *runs, *self.distrust]
+        planned = counted(len(self.entries), "run")
+        runs = (
+            f"{self.count(status)} of {planned} {what}" for status, (_, what) in _GAPS.items() if self.count(status)
+        )
+        return [*runs, *(gap.reason for gap in self.result.gaps)]
 
     @property
     def headline(self) -> str:
@@ -75,11 +86,6 @@ class Summary:
         if test is not None:
             parts += [f"{counted(len(test.cases), 'case')} ran", *test.caveats, *["filtered with -k"] * bool(test.only)]
         return "; ".join(dict.fromkeys([*parts, *self._tolerated()]))
-
-    @property
-    def severity(self) -> str:
-        """The headline without the count and the caveats of the suite's tests."""
-        return "; ".join([*self._severity(entry_tests.combined(self.entries)), *self._tolerated()])
 
     def _severity(self, test: LockTestResult | None) -> list[str]:
         problems = self.problems or self._violated_claims()
@@ -135,11 +141,32 @@ class Summary:
         }
 
 
+def result_of(entry: Entry) -> Result:
+    """Return a run as a child of its suite, for which its status counts: a planted bug that shows is a pass."""
+    own = _own_result(entry)
+    message = entry.message
+    result = Result(name=entry.title, status=entry.status.value, seconds=entry.seconds, folder=entry.folder)
+    if entry.planted and entry.status is Status.PASSED:
+        return replace(result, message=message.replace("violated: ", "expected bug found: "))
+    bugs = []
+    # The status says whether the run's doubts fail the suite.
+    gaps = [replace(gap, kind=Kind.DETAIL) if gap.blocks else gap for gap in own.gaps]
+    if entry.status is Status.VIOLATION:
+        known = "" if entry.known is None else f"known violation {entry.known}"
+        bugs = [replace(bug, tolerated=known) for bug in own.all_bugs or [Bug(BugEntry("a check", message))]]
+    elif entry.status in _GAPS:
+        gaps.append(Gap(_GAPS[entry.status][0], message))
+    return replace(result, bugs=bugs, gaps=gaps, chances=own.chances, message=message)
+
+
+def _own_result(entry: Entry) -> Result:
+    test = entry_tests.test_of(entry)
+    return of_run.result_of(results_of(entry.results)) if test is None else of_test.result_of(test)
+
+
 def violated(entry: Entry) -> list[str]:
     """Return the claims that a run or a test violated."""
-    if (test := entry_tests.test_of(entry)) is not None:
-        return entry_tests.broken_claims(test)
-    return [name for name, claim in _claims(entry) if claim.get("verdict") == Verdict.INVALID]
+    return list(dict.fromkeys(bug.claim for bug in _own_result(entry).all_bugs))
 
 
 def claims_with(entries: Iterable[Entry], *verdicts: Verdict) -> Iterator[str]:

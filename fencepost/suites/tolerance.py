@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from checker import Verdict
 from checker.severity import is_safety
-from fencepost.runs.results.caveats import below_floor
+from fencepost.results.of_run import below_floor
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import entry_tests
@@ -32,8 +32,8 @@ def doubts(entries: Sequence[Entry]) -> Iterator[str]:
 
 
 def _gaps(entry: Entry) -> Iterator[str]:
-    if (test := entry_tests.test_of(entry)) is not None:
-        yield from entry_tests.gaps(test)
+    if entry_tests.is_test(entry):
+        yield from entry_tests.gaps(entry)
         return
     if failure := entry.run.get("failure"):
         yield failure

@@ -14,7 +14,7 @@ from checker.chance_counts import Chances, total, undecided
 from checker.chances import verdicts
 from checker.verdict import COVERAGE
 from cluster.plurals import counted
-from fencepost.runs.results.caveats import CaveatCounts, below_floor, caveats
+from fencepost.results.of_run import CaveatCounts, below_floor, caveats
 from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import indented
 

@@ -22,8 +22,9 @@ from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import BASICS, UNCONFIRMED, Aside, CaseResult, KnownLimit, LockTestResult, State
-from fencepost.locktest.results.verdict import decide
-from fencepost.runs.results.caveats import caveats
+from fencepost.locktest.results.verdict import judged
+from fencepost.results.gap import Kind
+from fencepost.results.of_run import caveats
 from fencepost.scenario.adapters import wall_clock_limit
 
 
@@ -79,9 +80,8 @@ def summarize(
         left_out={row: [case.name for case in cases] for row, cases in gaps.left_out(log, omissions).items()},
     )
     result = tolerance.apply(result)
-    incomplete = worst(code for code, _ in problems)
-    code = decide(result, incomplete, tolerant=True, safety_only=tolerance.safety_only).exit_code
-    return replace(result, verdict=decide(result, incomplete).verdict.value, exit_code=int(code), summary="")
+    decided = judged(result, Kind.of(worst(code for code, _ in problems)), safety_only=tolerance.safety_only)
+    return replace(result, verdict=decided.verdict.value, exit_code=int(decided.exit), summary="")
 
 
 def _protocol(subject: LockUnderTest, log: RunLog) -> dict[str, list[str]]:

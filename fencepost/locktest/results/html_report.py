@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import os
 import re
 from pathlib import Path
-from typing import Any
 
-from fencepost import report, vocabulary
-from fencepost.locktest.results import bug_entries, coverage, terminal
-from fencepost.locktest.results.result import Failure, LockTestResult
+from fencepost import vocabulary
+from fencepost.locktest.results import summary
+from fencepost.locktest.results.result import LockTestResult
 from fencepost.locktest.results.search_plots import SearchPlots
-from fencepost.report.bug_entry import BugEntry
+from fencepost.output import html
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import stored_picture
 
@@ -20,28 +18,17 @@ _MISTAKES = Path(__file__).parents[2] / "docs/guides/mistakes.md"
 
 def render(result: LockTestResult, directory: Path) -> str:
     """Return the page, with links that are relative to `directory`."""
-    bugs = bug_entries.listed(result, drawn=True)
-    failures = [(entry, failure, _evidence(entry, failure, Path(result.folder), directory)) for entry, failure in bugs]
-    page = report.templates().get_template("test.html")
     activity = result.search and result.search.activity
-    plots = SearchPlots(activity) if activity and activity.answered else None
-    return page.render(
-        result=result, failures=failures, plots=plots, words=vocabulary, summary=terminal, coverage=coverage
+    return html.page(
+        summary.of(result, drawn=True),
+        directory,
+        lambda bug: stored_picture.of(bug.entry, RunFolder(bug.folder)),
+        "test.html",
+        result=result,
+        plots=SearchPlots(activity) if activity and activity.answered else None,
+        words=vocabulary,
+        section=_section,
     )
-
-
-def _evidence(entry: BugEntry, failure: Failure, folder: Path, directory: Path) -> dict[str, Any] | None:
-    if failure.folder is None:
-        return None
-    run = RunFolder(folder / failure.folder)
-    mistake = entry.docs.partition("#")[2].replace("-", " ")
-    return {
-        "picture": stored_picture.of(entry, run),
-        "mistake": mistake,
-        "fix": mistake and _section(mistake),
-        "report": os.path.relpath(run.report, directory),
-        "repro": run.repro.read_text("utf-8"),
-    }
 
 
 def _section(mistake: str) -> list[str]:

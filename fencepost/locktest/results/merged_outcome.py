@@ -7,9 +7,10 @@ from collections.abc import Sequence
 
 from checker import COVERAGE, Finding, Results, Verdict
 from checker.verdict import BELOW_FLOOR, ClaimResult
-from fencepost.exits import Exit
+from fencepost.exits import Exit, worst
 from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
-from fencepost.locktest.results.verdict import Decision, decide
+from fencepost.locktest.results.verdict import judged
+from fencepost.results.gap import Gap
 
 _VERDICTS = {State.BROKEN: Verdict.INVALID, State.UNKNOWN: Verdict.UNKNOWN, State.HELD: Verdict.VALID}
 _NOT_ADDITIVE = ("nodes_with_clients", "fault_kinds")
@@ -20,23 +21,22 @@ def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
 
     Each claim's `judged` and `exempted` figures count test cases.
     """
-    decision = decide(test)
     stated = (*test.claims, *(claim for case in test.runs for claim in case.claims_in(State.BROKEN)), BASICS)
-    claims = {claim: _claim(test, claim) for claim in stated} | {COVERAGE: _coverage(decision)}
+    claims = {claim: _claim(test, claim) for claim in stated} | {COVERAGE: _coverage(judged(test).doubts)}
     operations: Counter[str] = Counter(ok=0, fail=0, info=0)
     coverage: Counter[str] = Counter()
     for run in runs:
         operations.update(run.operations)
         coverage.update({name: count for name, count in run.coverage.items() if name not in _NOT_ADDITIVE})
-    warnings = (*test.weaknesses(beside_advice=True), *test.advice)
+    warnings = (*test.caveats, *test.advice)
     seconds = sum(run.seconds for run in runs)
     return Results(claims, dict(operations), dict(coverage), seconds, warnings, chances=test.chances)
 
 
-def _coverage(decision: Decision) -> ClaimResult:
-    """Return the gaps that no claim shows. They do not outrank an unknown claim, as in the decision."""
-    data = {} if decision.exit_code is Exit.UNKNOWN else {"kind": BELOW_FLOOR, "demand": "faults"}
-    gaps = (gap for gap in decision.gaps if gap.code is not Exit.UNKNOWN)
+def _coverage(doubts: Sequence[Gap]) -> ClaimResult:
+    """Return the gaps that no claim shows. They do not outrank an unknown claim, as in the verdict."""
+    data = {} if worst(gap.kind.exit for gap in doubts) is Exit.UNKNOWN else {"kind": BELOW_FLOOR, "demand": "faults"}
+    gaps = (gap for gap in doubts if gap.kind.exit is not Exit.UNKNOWN)
     findings = tuple(Finding(COVERAGE, Verdict.UNKNOWN, gap.reason, data=data) for gap in gaps)
     return ClaimResult(Verdict.UNKNOWN if findings else Verdict.VALID, findings)
 
@@ -54,15 +54,15 @@ def _states(test: LockTestResult, claim: str) -> list[tuple[CaseResult, State | 
 
 def _claim(test: LockTestResult, claim: str) -> ClaimResult:
     states = _states(test, claim)
-    judged = [(case, _VERDICTS[state]) for case, state in states if state is not None and state in _VERDICTS]
+    decided = [(case, _VERDICTS[state]) for case, state in states if state is not None and state in _VERDICTS]
     findings = [
         Finding(claim, verdict, f"{case.title}: {case.reason}")
-        for case, verdict in judged
+        for case, verdict in decided
         if verdict is not Verdict.VALID
     ]
     return ClaimResult(
-        Verdict.worst(verdict for _, verdict in judged),
+        Verdict.worst(verdict for _, verdict in decided),
         tuple(sorted(findings, key=lambda finding: finding.verdict is not Verdict.INVALID)),
-        judged=len(judged),
+        judged=len(decided),
         exempted=dict(Counter(f"not promised: {case.fault}" for case, state in states if state is State.NOT_PROMISED)),
     )

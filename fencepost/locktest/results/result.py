@@ -19,7 +19,7 @@ from fencepost import vocabulary
 from fencepost.diagnosis.frames import Frame as Frame
 from fencepost.diagnosis.frames import Source as Source
 from fencepost.diagnosis.mistakes import Mistake as Mistake
-from fencepost.exits import Exit, UserError
+from fencepost.exits import UserError
 from fencepost.locktest.results.coverage import FileCoverage
 from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.results.bug import Bug
@@ -35,8 +35,6 @@ EXPIRY = "expiry of abandoned locks"
 FULL_CRASH = "a crash of all nodes"
 #: These are no kinds of fault, so a summary names them instead of counting them.
 SITUATIONS = EXPIRY, FULL_CRASH
-#: A brief summary counts the untested faults if there are more than these.
-_NAMED_FAULTS_MAX = 2
 
 
 class Aside(str):
@@ -199,74 +197,33 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     @property
     def caveats(self) -> Iterator[str]:
-        return self.weaknesses()
-
-    def weaknesses(self, *, brief: bool = False, beside_advice: bool = False) -> Iterator[str]:
-        """Yield a phrase for everything that weakens the result.
-
-        `brief` omits what `tally` and `limits` say, and `beside_advice` the untested faults that `advice` explains.
-        """
-        yield from self._limit_phrases(brief=brief)
-        if tolerated := [str(failure.id) for failure in (*self.parts, *self.unconfirmed) if failure.tolerated]:
-            yield f"tolerated: {', '.join(tolerated)}"
-        for phrase, cases in self._weak_cases().items():
-            in_tally = brief and phrase in self.tally
-            if cases and not in_tally:
-                yield f"{counted(len({case.name for case in cases}), 'case')} {phrase}"
-        yield from (
-            self._brief_omissions() if brief else self._omissions(self._unadvised() if beside_advice else self.untested)
-        )
-
-    def _limit_phrases(self, *, brief: bool) -> Iterator[str]:
-        by_declaration: dict[tuple[str, str], list[KnownLimit]] = {}
-        minor = []
+        """A phrase for everything that weakens the result, for the stored `summary`."""
         for limit in self.limits:
             if limit.is_grave:
-                by_declaration.setdefault((limit.declared, limit.remedy), []).append(limit)
-            else:
-                minor.append(limit.reason)
-        for (declared, remedy), limits in by_declaration.items():
-            reasons = ", ".join(limit.reason for limit in limits)
-            phrase = f"known limit ({reasons}): {severity.harm_of(limits[-1].claims[0])}"
-            if remedy:
-                yield f"{phrase}, as {declared} ({remedy})"
-            else:
-                yield phrase if brief else f"{phrase}, as {declared}"
-        if minor and not brief:
+                remedy = f" ({limit.remedy})" if limit.remedy else ""
+                yield f"known limit ({limit.reason}): {severity.harm_of(limit.claims[0])}, as {limit.declared}{remedy}"
+        if minor := [limit.reason for limit in self.limits if not limit.is_grave]:
             yield f"known limits: {', '.join(minor)}"
-
-    def _weak_cases(self) -> dict[str, list[CaseResult]]:
-        """Return the runs that show less than they should, by what to say of them."""
-        return {
-            "failed only beside other cases": [case for case in self.reruns if case.disturbed],
-            "undecided": [case for case in self.runs if case.doubts or case.unconfirmed],
-            "ended in an error": [case for case in self.runs if case.error],
-            "lacked CPU and may hide a bug": [case for case in self.cases if case.starved],
-            "skipped": [case for case in self.cases if case.state is State.NOT_EXERCISED and not case.optional],
-        }
-
-    def _unadvised(self) -> list[str]:
-        return [fault for fault in self.untested if not any(f"'{fault}'" in note for note in self.advice)]
-
-    def _omissions(self, untested: list[str]) -> Iterator[str]:
+        if tolerated := [str(failure.id) for failure in (*self.parts, *self.unconfirmed) if failure.tolerated]:
+            yield f"tolerated: {', '.join(tolerated)}"
+        yield from self.weak_cases
+        yield from _count("undecided", (case for case in self.runs if case.doubts or case.unconfirmed))
+        yield from _count("ended in an error", (case for case in self.runs if case.error))
+        yield from _count(
+            "skipped", (one for one in self.cases if one.state is State.NOT_EXERCISED and not one.optional)
+        )
         if self.left_out:
             yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
-        if untested:
-            yield f"not tested: {', '.join(untested)}"
+        if self.untested:
+            yield f"not tested: {', '.join(self.untested)}"
         if self.problems:
             yield "incomplete"
 
-    def _brief_omissions(self) -> Iterator[str]:
-        if faults := self.untested:
-            others = [fault for fault in faults if fault not in (*self.unsupported, *SITUATIONS)]
-            if len(others) > _NAMED_FAULTS_MAX:
-                faults = [*(fault for fault in faults if fault not in others), f"{len(others)} kinds of fault"]
-            yield f"not tested: {', '.join(faults)}"
-        if self.only:
-            yield f"only -k {', '.join(self.only)}"
-        stopped_at_a_bug = bool(self.left_out) and self.exit_code == Exit.VIOLATED
-        if self.problems and not stopped_at_a_bug:
-            yield f"incomplete: {self.problems[0]}"
+    @property
+    def weak_cases(self) -> Iterator[str]:
+        """Phrases for the cases that count as passed, but show less than they should."""
+        yield from _count("failed only beside other cases", (case for case in self.reruns if case.disturbed))
+        yield from _count("lacked CPU and may hide a bug", (case for case in self.cases if case.starved))
 
     @property
     def runs(self) -> list[CaseResult]:
@@ -329,6 +286,11 @@ class LockTestResult(msgspec.Struct, frozen=True):
             return self.search.tally
         tally = vocabulary.tally((case.state for case in self.cases), sum(map(len, self.left_out.values())))
         return f"{tally}, {self.explored} random sequences with nothing new" if self.explored else tally
+
+
+def _count(phrase: str, cases: Iterable[CaseResult]) -> Iterator[str]:
+    if names := {case.name for case in cases}:
+        yield f"{counted(len(names), 'case')} {phrase}"
 
 
 def _kind_of_case(name: str, fault: str) -> str:

@@ -1,80 +1,128 @@
-"""Decides a `fencepost test`. The command, suites, audits and pytest all take their answer from `decide`.
-
-A violation fails the test unless its own signature is tolerated. Tolerance leaves every doubt and gap in place.
-"""
+"""Turns the content of `test.json` into a `Result`, whose children are the test's cases."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
+from dataclasses import replace
+from pathlib import Path
 
-from checker import Verdict
-from checker.severity import is_safety
-from fencepost.exits import Exit, worst
-from fencepost.locktest.results.result import UNCONFIRMED, CaseResult, Failure, LockTestResult, State
+from checker.severity import harm_of, is_safety
+from fencepost import vocabulary
+from fencepost.exits import Exit
+from fencepost.locktest.results.result import UNCONFIRMED, CaseResult, LockTestResult, State
+from fencepost.report.bug_entry import BugEntry
+from fencepost.results.bug import Bug
+from fencepost.results.gap import Gap, Kind
+from fencepost.results.result import Result
+from fencepost.vocabulary import plain
 
-_UNDECIDED = {State.UNKNOWN: Exit.UNKNOWN, State.ERROR: Exit.HARNESS}
-
-
-class Gap(NamedTuple):
-    """A reason why a test has no verdict. `case` is None if it concerns the whole test."""
-
-    code: Exit
-    reason: str
-    case: CaseResult | None = None
+_UNDECIDED = {State.UNKNOWN: Kind.UNDECIDED, State.ERROR: Kind.FAILED}
 
 
-class Decision(NamedTuple):
-    """The claims that a test found violated, and what keeps it from passing otherwise."""
-
-    violated: tuple[str, ...]
-    gaps: tuple[Gap, ...]
-
-    @property
-    def exit_code(self) -> Exit:
-        return Exit.VIOLATED if self.violated else worst(gap.code for gap in self.gaps)
-
-    @property
-    def verdict(self) -> Verdict:
-        return {Exit.VALID: Verdict.VALID, Exit.VIOLATED: Verdict.INVALID}.get(self.exit_code, Verdict.UNKNOWN)
+def result_of(test: LockTestResult) -> Result:
+    """Return the result of a finished test. Its file has no options, but its exit code shows what they were."""
+    return judged(test, Kind.of(test.exit_code), safety_only=test.exit_code in (Exit.VALID, Exit.COVERAGE))
 
 
-def decide(
-    result: LockTestResult, incomplete: Exit = Exit.COVERAGE, *, tolerant: bool = False, safety_only: bool = False
-) -> Decision:
-    """Return the decision on a test's runs. `incomplete` is the exit code for the result's `problems`.
+def judged(test: LockTestResult, incomplete: Kind = Kind.TOO_LITTLE, *, safety_only: bool = False) -> Result:
+    """Return the result of a test's runs. `incomplete` is the kind of its `problems`.
 
-    A `tolerant` decision leaves out the failures that are marked as tolerated. With `safety_only`, the claims about
-    availability need no verdict. The same holds if the lock does not work at all.
+    With `safety_only`, a check of availability may stay undecided.
     """
+    bugs = [
+        Bug(BugEntry(part.violated, part.sentence, failure.id or ""), cases=part.cases, tolerated=part.tolerated or "")
+        for failure in test.failures
+        for part in failure.parts
+    ]
+    children = []
+    for case in test.cases:
+        shown = [bug for bug in bugs if case.name in bug.cases and case.state is State.BROKEN]
+        gaps = [*_open_questions(test, case, safety_only), *_unconfirmed(test, case)]
+        if shown:
+            children += [replace(_child(test, case), bugs=shown), *_second_verdict(test, case, gaps)]
+        else:
+            children.append(_without_failure(test, case, gaps))
+    for rerun in test.reruns:
+        children += _second_verdict(test, rerun, list(_open_questions(test, rerun, safety_only)))
+    children.sort(key=lambda child: min(map(bugs.index, child.bugs), default=len(bugs)) if bugs else 0)
+    gaps = [*_limits(test), *(Gap(incomplete, problem) for problem in test.problems)]
+    return Result(bugs, gaps, test.chances, children, test.library, test_id=_test_id(test, "test", "complete"))
 
-    def counts(failure: Failure) -> bool:
-        return not tolerant or failure.tolerated is None
 
-    violated = [failure.violated for failure in result.parts if counts(failure)]
-    gaps = [Gap(incomplete, problem) for problem in result.problems]
-    for case in result.runs:
-        gaps += _open_questions(case, safety_only=safety_only or result.unusable)
-    for failure in filter(counts, result.unconfirmed):
-        cases = (case for case in result.cases if case.name in failure.cases)
-        gaps += (Gap(Exit.UNKNOWN, f"{failure.message}; {UNCONFIRMED}", case) for case in cases)
-    for case in _with_only_a_state(result):
-        if case.state is State.BROKEN and not result.parts:
-            violated += case.claims_in(State.BROKEN) or [case.fault]
-        elif case.state in _UNDECIDED:
-            gaps.append(Gap(_UNDECIDED[case.state], case.reason, case))
-    return Decision(tuple(dict.fromkeys(violated)), tuple(gaps))
+def _child(test: LockTestResult, case: CaseResult) -> Result:
+    where = f"in {case.folder}" if case.name.startswith("search.") else f"-k {case.name}"  # no -k selects a period
+    return Result(
+        gaps=[Gap(Kind.DETAIL, caveat) for caveat in case.caveats],
+        name=f"{plain(case.title)} ({where})",
+        status=case.state.value,
+        message=plain(f"{case.title}: {case.reason}"),
+        seconds=case.seconds,
+        folder=None if case.folder is None else Path(test.folder, case.folder),
+        test_id=_test_id(test, case.fault, case.name),
+    )
 
 
-def _open_questions(case: CaseResult, *, safety_only: bool) -> Iterator[Gap]:
+def _test_id(test: LockTestResult, fault: str, name: str) -> tuple[str, str]:
+    return f"{test.library.replace('.', '-')}.{fault}", name  # Jenkins reads a dot as a package
+
+
+def _second_verdict(test: LockTestResult, case: CaseResult, gaps: list[Gap]) -> Iterator[Result]:
+    """Yield a child for the gaps of a failed case or a rerun, which the case's own status would hide."""
+    if gaps:
+        test_id = _test_id(test, case.fault, f"{case.name}.verdict")
+        yield replace(
+            _child(test, case), gaps=gaps, status=State.UNKNOWN.value, message=gaps[0].reason, test_id=test_id
+        )
+
+
+def _without_failure(test: LockTestResult, case: CaseResult, gaps: list[Gap]) -> Result:
+    """Return the child for a case that shows none of the test's failures.
+
+    A basic check, or a case of an earlier release, may have nothing but its state to say what is wrong.
+    """
+    child = _child(test, case)
+    has_only_a_state = not (gaps or case.doubts or any(case.name in part.cases for part in test.parts))
+    if case.state is State.NOT_EXERCISED:
+        is_consequence = bool(test.failures) and not test.passed
+        matters = not is_consequence and (not case.optional or case.fault in test.unexercised)
+        gaps = [*gaps, Gap(Kind.SKIPPED if matters else Kind.DETAIL, plain(case.reason))]
+    elif has_only_a_state and case.state in _UNDECIDED:
+        gaps = [Gap(_UNDECIDED[case.state], plain(case.reason))]
+    elif has_only_a_state and case.state is State.BROKEN and not test.failures:
+        claims = case.claims_in(State.BROKEN) or [case.fault]
+        return replace(child, bugs=[Bug(BugEntry(claim, child.message)) for claim in claims])
+    return replace(child, gaps=[*gaps, *child.gaps])
+
+
+def _open_questions(test: LockTestResult, case: CaseResult, safety_only: bool) -> Iterator[Gap]:
     if case.error:
-        yield Gap(Exit.HARNESS, case.error, case)
+        yield Gap(Kind.FAILED, case.error)
     for claim, reason in case.doubts.items():
-        if is_safety(claim) or not safety_only:
-            yield Gap(Exit.UNKNOWN, reason, case)
+        if is_safety(claim) or not test.unusable:
+            yield Gap(Kind.UNDECIDED, plain(reason), tolerated=safety_only and not is_safety(claim))
 
 
-def _with_only_a_state(result: LockTestResult) -> list[CaseResult]:
-    """Return the cases without a failure, doubt or error, as basic checks and those of earlier releases can be."""
-    in_failures = {name for failure in (*result.parts, *result.unconfirmed) for name in failure.cases}
-    return [case for case in result.cases if not (case.name in in_failures or case.doubts or case.error)]
+def _unconfirmed(test: LockTestResult, case: CaseResult) -> Iterator[Gap]:
+    for failure in test.unconfirmed:
+        if case.name in failure.cases:
+            yield Gap(Kind.UNDECIDED, plain(f"{failure.message}; {UNCONFIRMED}"), failure.tolerated is not None)
+
+
+def _limits(test: LockTestResult) -> Iterator[Gap]:
+    """Yield the gaps that a pass may have."""
+    for limit in test.limits:
+        advice = vocabulary.capitalized("; ".join(filter(None, (limit.declared, limit.remedy))))
+        yield Gap(Kind.KNOWN_LIMIT, f"{limit.reason}: {harm_of(limit.claims[0])}. {advice}")
+    if test.only:
+        yield Gap(Kind.NOT_TESTED, f"all but -k {', '.join(test.only)}")
+    if faults := [fault for fault in test.untested if fault not in test.not_tested]:
+        yield Gap(Kind.NOT_TESTED, f"no case had a verdict for: {', '.join(faults)}")
+    if test.partly_tested:
+        yield Gap(Kind.NOT_TESTED, f"cases not run: {', '.join(test.partly_tested)}")
+    reasons = tuple(dict.fromkeys(test.not_tested.values()))
+    for reason in reasons:
+        faults = [fault for fault, why in test.not_tested.items() if why == reason]
+        yield Gap(Kind.NOT_TESTED, plain(f"{', '.join(faults)}: {reason}"))
+    for note in (*test.notes, *test.weak_cases):
+        if not note.endswith(reasons):
+            yield Gap(Kind.DETAIL if note in test.asides else Kind.NOTE, plain(note))

@@ -12,7 +12,7 @@ import msgspec
 from fencepost.atomic_files import write_json
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.running.case_executor import Executor
-from fencepost.runs.results.caveats import CaveatCounts, caveats
+from fencepost.results.of_run import CaveatCounts, caveats
 
 FILE = "activity.json"
 

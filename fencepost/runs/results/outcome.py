@@ -6,9 +6,10 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
-from checker.severity import proves_itself
 from checker.verdict import Results, Verdict
-from fencepost.exits import Exit, worst
+from fencepost.exits import Exit
+from fencepost.results.of_run import result_of
+from fencepost.results.result import Result
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 
@@ -54,24 +55,16 @@ class Outcome:
         return self.interrupted or self.late_signal
 
     @property
-    def exit(self) -> Exit:
-        """The exit code. After a harness failure, only a violation that it cannot have caused counts.
+    def result(self) -> Result:
+        return result_of(self.results, self.failure, self.interrupted)
 
-        An interrupted run is unknown unless it already shows a violation.
-        """
-        if self.failure is not None:
-            violated = () if self.results is None else self.results.violated
-            return worst([Exit.HARNESS, *(Exit.VIOLATED for claim in violated if proves_itself(claim))])
-        if self.cut_short:
-            return Exit.UNKNOWN
-        return Exit.HARNESS if self.results is None else Exit(self.results.exit_code)
+    @property
+    def exit(self) -> Exit:
+        return self.result.exit
 
     @property
     def verdict(self) -> Verdict:
-        """The checker's verdict. After a harness failure or an interrupt, anything but `invalid` becomes `unknown`."""
-        found = Verdict.UNKNOWN if self.results is None else self.results.verdict
-        whole = self.failure is None and self.interrupted is None
-        return found if whole or found is Verdict.INVALID else Verdict.UNKNOWN
+        return self.result.verdict
 
     @property
     def cut_short(self) -> bool:

@@ -7,21 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from fencepost.exits import Exit
-from fencepost.runs.results.caveats import caveats
+from fencepost.results.of_run import caveats
 from fencepost.runs.results.outcome import Status
-
-#: The exit code that a run with each status would have on its own.
-EXITS = {
-    Status.PASSED: Exit.VALID,
-    Status.VIOLATION: Exit.VIOLATED,
-    Status.UNMET: Exit.UNKNOWN,
-    Status.UNKNOWN: Exit.UNKNOWN,
-    Status.COVERAGE: Exit.COVERAGE,
-    Status.HARNESS: Exit.HARNESS,
-    Status.BAD_FILE: Exit.BAD_INPUT,
-    Status.NOT_RUN: Exit.UNKNOWN,
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,10 +35,6 @@ class Entry:
     @property
     def title(self) -> str:
         return f"{self.name} ({self.variant})" if self.variant else self.name
-
-    @property
-    def exit(self) -> Exit:
-        return Exit.VALID if self.known is not None and self.status is Status.VIOLATION else EXITS[self.status]
 
     @property
     def run(self) -> Mapping[str, Any]:

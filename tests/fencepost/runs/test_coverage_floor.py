@@ -11,8 +11,8 @@ import checker
 from checker.run_warnings import skipped_faults
 from fencepost.fuzzing.simulated.coverage_gaps import Gaps, RunGaps
 from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.results.of_run import caveats
 from fencepost.runs import runner
-from fencepost.runs.results.caveats import caveats
 from tests.fencepost.typed import ROOT, fencepost
 
 LOCKS = """

@@ -1,0 +1,103 @@
+"""The summary with which one run ends."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from rich.text import Text
+
+from checker import story
+from checker.claims import believed_overlaps
+from checker.history import Event
+from checker.timeline import NANOSECONDS
+from checker.verdict import COVERAGE, Results, Verdict
+from cluster.plurals import counted
+from fencepost import vocabulary
+from fencepost.console import verdicts
+from fencepost.exits import Exit
+from fencepost.output.summary import Summary
+from fencepost.report import bug_entry
+from fencepost.report.bug_entry import Row
+from fencepost.results.bug import Bug
+from fencepost.runs.provenance import code_copy
+from fencepost.runs.results import analysis
+from fencepost.runs.results.outcome import Outcome
+
+
+def of(outcome: Outcome, *, verbose: bool = False) -> Summary:
+    """Return the summary. With `verbose`, it has the table of all checks."""
+    bugs = [Bug(entry) for entry in bug_entry.read(outcome.folder.path) if entry.is_diagnosed or entry.steps]
+    text = list(outcome.steps)
+    if verbose and outcome.results is not None:
+        text += (
+            Text.from_ansi(line).plain for line in verdicts.check_lines(outcome.results, outcome.scenario.coverage)
+        )
+    return Summary(
+        outcome.result,
+        _news(outcome),
+        outcome.extent,
+        facts=list(_tested(outcome)),
+        text=text,
+        bugs=bugs,
+        rows=[*_checks(outcome, bugs), *_ending(outcome)],
+        footer=list(_footer(outcome, verbose)),
+    )
+
+
+def extent(events: Sequence[Event], results: Results) -> str:
+    """Return how much a run did, such as "5 rounds, 5 faults and 1,200 calls in 14 s"."""
+    rounds = sum(round.happened is not False for round in story.rounds(events))
+    faults = counted(results.coverage.get("faults", 0), "fault")
+    calls = counted(sum(results.operations.values()), "call")
+    seconds = events[-1].time / NANOSECONDS if events else 0
+    work = f"{faults} and {calls} in {seconds:.{0 if seconds >= 10 else 1}f} s"
+    return f"{rounds:,} rounds, {work}" if rounds > 1 else work
+
+
+def _news(outcome: Outcome) -> str:
+    if outcome.exit is Exit.HARNESS:
+        return "Fencepost failed"
+    return "interrupted" if outcome.results is None or outcome.cut_short else verdicts.news(outcome.results)
+
+
+def _tested(outcome: Outcome) -> Iterator[Row]:
+    if (subject := outcome.folder.subject()) is None:
+        return
+    python = subject.code_sha256 and outcome.folder.section("library").get("python")
+    yield "Tested", f"{subject.label} on Python {python}" if python else subject.label
+    server = outcome.folder.section("system").get("version")
+    if outcome.scenario.library is not None and server and server != subject.label:
+        yield "Server", str(server)
+
+
+def _checks(outcome: Outcome, bugs: Sequence[Bug]) -> Iterator[Row]:
+    """Yield the failed checks that no entry explains, or else those that passed."""
+    explained = {claim for bug in bugs for claim in (bug.claim, *bug.entry.covers)}
+    for bug in outcome.result.bugs:
+        if bug.claim not in explained:
+            yield "Also failed" if bugs else "Failed", bug.entry.sentence.partition("\n")[0]
+    if outcome.results is not None and outcome.exit is Exit.VALID:
+        passed = (name for name, claim in outcome.results.claims.items() if claim.verdict is Verdict.VALID)
+        can_fail = (name for name in passed if name not in (COVERAGE, believed_overlaps.CLAIM))
+        yield "Passed", ", ".join(map(vocabulary.check, can_fail))
+
+
+def _ending(outcome: Outcome) -> Iterator[Row]:
+    expect = outcome.scenario.expect
+    if expect.invalid:
+        yield "Expected", f"a violation of {', '.join(expect.invalid)}: {'met' if outcome.expected else 'NOT met'}"
+    if expect.excused and outcome.expected:
+        yield "Expected", f"{', '.join(expect.excused)} may be unknown, as a fault breaks an assumption: met"
+    if outcome.enough is not None and not outcome.steps:  # a story's steps show where it stopped
+        yield "Stopped", f"at the first violation: {outcome.enough}"
+    if (files := code_copy.left_out(outcome.folder, "others")) is not None:
+        yield "Not stored", files
+
+
+def _footer(outcome: Outcome, verbose: bool) -> Iterator[Row]:
+    if outcome.failure is not None:
+        yield "Log", str(outcome.folder.log)
+    if outcome.folder.repro.exists() and (verbose or outcome.exit is not Exit.VALID):
+        yield "Replay", analysis.repro_command(outcome.scenario, outcome.folder.repro)
+    if outcome.folder.report.exists():
+        yield "Report", str(outcome.folder.report)
