@@ -27,7 +27,9 @@ def run(scenarios: Sequence[Scenario], options: Options, console: Console) -> Se
     done = []
     with connected(options.dask) as dask:
         for search in searches:
-            result, outcome = runner.run(search, options.store, console, options.jobs, dask=dask)
+            result, outcome = runner.run(
+                search, options.store, console, options.jobs, verbose=options.verbose, dask=dask
+            )
             done.append(Searched(_totals(result, outcome), msgspec.to_builtins(result)))
             if console.quiet and not options.as_json:
                 print(f"{result.verdict.upper():<12}{result.folder}")

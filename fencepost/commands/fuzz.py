@@ -107,7 +107,7 @@ def fuzz(
     reports the bugs so far; without any, the verdict is unknown.
     """
     console = make_console(as_json, quiet=quiet, verbose=verbose)
-    options = Options(folder, *_extent(seeds, for_, seed), keep_going, jobs, engine, sequences, as_json)
+    options = Options(folder, *_extent(seeds, for_, seed), keep_going, jobs, engine, sequences, as_json, verbose)
     expect_implied_place(place, hosts)
     if (compose or hosts) and not scenarios:
         raise UserError(f"{'--compose' if compose else '--hosts'} needs an adapter")

@@ -8,9 +8,10 @@ from pathlib import Path
 
 from rich.console import Console
 
-from fencepost.fuzzing import per_seed, terminal
+from fencepost.fuzzing import per_seed, summary
 from fencepost.fuzzing.dispatch import Options, Searched
 from fencepost.fuzzing.simulated.fuzz import JobResult
+from fencepost.output import terminal
 from fencepost.scenario import Scenario
 
 
@@ -27,8 +28,8 @@ def run(scenarios: Sequence[Scenario], options: Options, console: Console) -> Se
         console.print(line, markup=False, highlight=False, soft_wrap=True)
 
     tally = search.run(options.jobs or search.jobs, options.store, report)
-    terminal.show_bugs(folders, options.store, console)
-    terminal.show_gaps(tally, console)
-    if not options.as_json:
-        print(search.describe())
+    shown = summary.of(tally, folders, options.store)
+    terminal.show(shown, console, verbose=options.verbose)
+    if console.quiet and not options.as_json:
+        print(shown.headline)
     return Searched({**tally.to_dict(), "folders": folders})

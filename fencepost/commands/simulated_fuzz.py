@@ -17,12 +17,13 @@ from fencepost.atomic_files import write_text
 from fencepost.commands.app import expect_writable, write_file
 from fencepost.commands.simulation_options import engine_named, with_mutant
 from fencepost.exits import UserError
-from fencepost.fuzzing import terminal
+from fencepost.fuzzing import summary
 from fencepost.fuzzing.dispatch import Options, Searched
 from fencepost.fuzzing.simulated import corpus as corpora
 from fencepost.fuzzing.simulated import fuzz as fuzzing
 from fencepost.fuzzing.simulated import fuzz_scheduler
 from fencepost.fuzzing.simulated.fuzz import Job, JobResult, Tally
+from fencepost.output import terminal
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
@@ -89,15 +90,12 @@ def run(loaded: Sequence[Scenario], options: Options, guidance: Guidance, consol
             )
     except worker_pools.EngineError as problem:
         raise UserError(str(problem)) from None
-    terminal.show_bugs(reporter.folders, options.store, console)
-    terminal.show_gaps(tally, console)
     reporter.line(tally)
     if corpus is not None:
         # A search that ended early or found a bug would lose entries of the corpus.
         is_complete = tally.runs > len(kept) and not (tally.found or tally.failed)
         _save(corpus, minimizer.plans() if is_complete else (), console)
-    if tally.interrupted:
-        console.print(f"interrupted after {counted(tally.runs, 'run')}; the search is incomplete")
+    terminal.show(summary.of(tally, reporter.folders, options.store), console, verbose=options.verbose)
     if console.quiet and not options.as_json:
         print("  ".join([tally.describe(), *reporter.folders]))
     return Searched({**tally.to_dict(), "folders": reporter.folders})
@@ -172,7 +170,7 @@ class _Reporter:
     def _keep(self, plan: Scenario) -> None:
         try:
             # No file describes this variant.
-            outcome = runner.run(replace(plan, path=None), self._folder, self._console)
+            outcome = runner.run(replace(plan, path=None), self._folder, Console(quiet=True))
         except UserError as problem:  # for example a full store; the printed seed still reproduces the run
             self._notify(f"not kept    {problem}")
         else:

@@ -55,6 +55,7 @@ class Options:
     dask: str | None = None
     sequences: bool = False
     as_json: bool = False
+    verbose: bool = False
 
 
 def engine_of(scenario: Scenario, *, sequences: bool = False) -> Engine:

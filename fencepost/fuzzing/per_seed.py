@@ -12,7 +12,6 @@ from pathlib import Path
 from checker.parallel import usable_cpus
 from checker.severity import proves_itself
 from checker.verdict import COVERAGE, Verdict
-from cluster.plurals import counted
 from fencepost.fuzzing.simulated.coverage_gaps import RunGaps
 from fencepost.fuzzing.simulated.fuzz import JobResult, Tally
 from fencepost.locktest import seeded_runs
@@ -97,13 +96,6 @@ class Search:
                 self._repeats.append(job)
         self.tally.add(ran, twice=False, confirmed=confirmed)
         return ran
-
-    def describe(self) -> str:
-        """Summarize the search in one line."""
-        tally = self.tally
-        failed = f", {len(tally.failed)} failed" if tally.failed else ""
-        failed += f", {tally.undecided} without a verdict" if tally.undecided else ""
-        return f"{counted(tally.runs, 'run')} in {tally.seconds:.0f} s: {len(tally.found)} with a violation{failed}"
 
 
 def _ran(job: Job, entry: Entry) -> JobResult:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from fencepost.atomic_files import write_json
+from fencepost.atomic_files import document, write_json
 from fencepost.run_folder import RunFolder
 
 FILE = "shown.json"
@@ -54,6 +54,11 @@ def read(store: Path) -> SuiteRun | None:
     if _latest(store) not in (None, record.latest):  # an archive of a store has no link
         return None
     return SuiteRun(RunFolder(file.parent), tuple(store / bug for bug in record.bugs), record.gaps)
+
+
+def gaps(folder: Path) -> tuple[str, ...]:
+    """Return why the suite run in a directory may have missed a bug, as far as it has recorded that."""
+    return tuple(document(folder / FILE).get("gaps", ()))
 
 
 def _latest(store: Path) -> str | None:

@@ -17,11 +17,13 @@ from typing import Any
 
 from cluster.places.ownership_markers import Harness
 from fencepost.atomic_files import document, masked_json
-from fencepost.exits import UserError
+from fencepost.exits import Exit, UserError
+from fencepost.results.gap import Gap, Kind
+from fencepost.results.result import Result
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.store import layout
+from fencepost.store import last_suite, layout
 from fencepost.suites.planning import Job
 
 logger = logging.getLogger(__name__)
@@ -127,12 +129,13 @@ class Journal:
 
 @dataclass(frozen=True, slots=True)
 class PastSuiteRun:
-    """A summary of an earlier suite run: how many of its scenario runs passed."""
+    """A summary of an earlier suite run: how many of its finished runs passed, and what it left open."""
 
     name: str
     time: str
     passed: int
     runs: int
+    result: Result
 
 
 def last(folder: Path) -> PastSuiteRun | None:
@@ -142,7 +145,12 @@ def last(folder: Path) -> PastSuiteRun | None:
     if found is None or not lines or "suite" not in lines[0]:
         return None
     runs = [line.get("status") for line in lines if "place" in line]
-    return PastSuiteRun(str(lines[0]["suite"]), found.parent.name, runs.count(Status.PASSED), len(runs))
+    reasons = last_suite.gaps(found.parent)
+    code = lines[-1].get("end")
+    if not reasons and code not in (Exit.VALID, Exit.VIOLATED):  # early releases stored only the exit code
+        reasons = ("the suite has not finished" if code is None else "the suite has no verdict",)
+    result = Result(gaps=[Gap(Kind.INCOMPLETE, reason) for reason in reasons])
+    return PastSuiteRun(str(lines[0]["suite"]), found.parent.name, runs.count(Status.PASSED), len(runs), result)
 
 
 @dataclass(frozen=True, slots=True)

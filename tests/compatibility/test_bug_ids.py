@@ -12,7 +12,7 @@ from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.sightings import Sighting
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results import result
-from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.results.verdict import judged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -83,7 +83,7 @@ def test_every_stored_test_is_read_whole_and_decided_alike(release, tests, tmp_p
     for path in paths:
         now = result.read(path.parent)
         assert contains(json.loads(msgspec.json.encode(now)), json.loads(path.read_text())), path
-        assert decide(now).exit_code == now.exit_code
+        assert judged(now).exit == now.exit_code
 
 
 @pytest.mark.slow

@@ -6,20 +6,15 @@ the same minimum, or if a kind of fault failed in every run that planned it. Cha
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from checker.chance_counts import Chances, total, undecided
 from checker.chances import verdicts
 from checker.verdict import COVERAGE
-from cluster.plurals import counted
 from fencepost.results.of_run import CaveatCounts, below_floor, caveats
 from fencepost.stored_results import results_of
-from fencepost.terminal_escaping import indented
-
-#: Kinds of caveat that are printed; `--json` lists them all.
-PRINTED_MAX = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,11 +90,3 @@ class Gaps:
     def caveats(self) -> dict[str, int]:
         """Return an example of each kind of caveat with the number of runs that had it, the most frequent first."""
         return self._caveats.to_dict()
-
-    def lines(self) -> Iterator[str]:
-        """Yield the summary for a terminal."""
-        yield from (indented(f"not tested  {cause}") for cause in self.below_floor())
-        kinds = list(self.caveats().items())
-        yield from (indented(f"note        in {counted(runs, 'run')}: {line}") for line, runs in kinds[:PRINTED_MAX])
-        if len(kinds) > PRINTED_MAX:
-            yield f"note        and {len(kinds) - PRINTED_MAX} more; --json lists them all"

@@ -20,11 +20,15 @@ import msgspec
 
 from checker.verdict import COVERAGE, Results, Verdict
 from cluster.plurals import counted
-from fencepost.exits import Exit, worst
+from fencepost.exits import Exit
 from fencepost.fuzzing.simulated.coverage_gaps import Gaps, RunGaps
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.fuzzing.simulated.variants import mutate, variant
 from fencepost.job_dispatch import Dispatcher
+from fencepost.report.bug_entry import BugEntry
+from fencepost.results.bug import Bug
+from fencepost.results.gap import Gap, Kind
+from fencepost.results.result import Result
 from fencepost.scenario import Scenario
 from fencepost.worker_pools import WorkerCrashError, abandon
 
@@ -184,14 +188,23 @@ class Tally:
             self.grown.append((self.runs, len(self.edges)))
 
     @property
+    def result(self) -> Result:
+        bugs = [Bug(BugEntry(claim, ran.message)) for ran in self.found for claim in ran.violated]
+        gaps = [Gap(Kind.FAILED, f"{ran.scenario}, seed {ran.seed}: {ran.failure}") for ran in self.failed]
+        if self.undecided:
+            gaps.append(Gap(Kind.UNDECIDED, counted(self.undecided, "run")))
+        if self.interrupted or not self.runs:
+            ending = "interrupted" if self.interrupted else "ended"
+            gaps.append(Gap(Kind.INCOMPLETE, f"{ending} after {counted(self.runs, 'run')}"))
+        # A violation ends its run early.
+        too_little = Kind.NOT_TESTED if self.as_expected or bugs else Kind.TOO_LITTLE
+        gaps += (Gap(too_little, cause) for cause in self.gaps.below_floor())
+        gaps += (Gap(Kind.NOTE, f"in {counted(runs, 'run')}: {line}") for line, runs in self.gaps.caveats().items())
+        return Result(bugs, gaps, self.gaps.chances)
+
+    @property
     def exit(self) -> Exit:
-        applies = {
-            Exit.VIOLATED: bool(self.found),
-            Exit.HARNESS: bool(self.failed),
-            Exit.UNKNOWN: self.undecided > 0 or self.interrupted or not self.runs,
-            Exit.COVERAGE: bool(self.gaps.below_floor()) and not self.as_expected,
-        }
-        return worst(code for code in applies if applies[code])
+        return self.result.exit
 
     def describe(self) -> str:
         per_second = self.runs / self.seconds if self.seconds else 0.0

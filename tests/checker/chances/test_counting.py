@@ -9,6 +9,7 @@ from checker.chance_counts import FAILOVER, FULL_CRASH, LOST_LOCK, Count, of_exc
 from checker.check import Engine, check_file
 from fencepost.chance_table import ChanceTable
 from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.results import no_chance
 from fencepost.scenario import load
 from tests.checker import script
 from tests.checker.claims.timed_lines import LEADER, SESSION, acquire, apart, check, elected, fault, release
@@ -56,9 +57,9 @@ def test_a_clients_fault_counts_for_the_next_holder_of_its_key(victim, chances):
 
 def test_the_table_asks_for_a_next_holder_if_a_rival_met_only_the_killed_one():
     lines = acquire(1, 1) + release(2, 1, "info killed") + fault("client-kill", "client-1", 2, 3) + refusal(2.5)
-    table = ChanceTable(check("mutual-exclusion", lines).chances)
-    assert table.rows == [["client kills", "none"]]
-    assert ["next holder" in note for note in table.notes if "rival" in note] == [True]
+    chances = check("mutual-exclusion", lines).chances
+    assert ChanceTable(chances).rows == [["client kills", "none"]]
+    assert ["next holder" in note for note in no_chance.phrases(chances)] == [True]
 
 
 def test_a_failover_and_a_full_crash_need_a_challenge_of_their_own():
@@ -73,7 +74,7 @@ def test_a_partition_tests_the_check_of_a_holder_only_while_it_is_cut_off(node, 
     cut = fault("partition", "n1", 2, 8, cuts=apart("n1", "n2 n3"))
     results = check("told", [LEADER, *acquire(1, 1, lease_s=2), *cut, *acquire(5, 2), *asks], 3, **FIXED)
     assert results.chances["partition"][LOST_LOCK] == Count(chances)
-    assert any("cut-off holder" in note for note in ChanceTable(results.chances).notes) == (not chances)
+    assert any("notices" in note for note in no_chance.phrases(results.chances)) == (not chances)
 
 
 def run_with_second_holder(outage_s, lines=()):

@@ -12,7 +12,7 @@ from checker import Options, Promises
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM, SERVER_OUT
 from checker.faults.known_limits import CLOSED, FAILOVER, LIMITS, POWER_LOSS, SERVER_CLOCK, SERVER_LOSS
 from cluster.wire import log
-from fencepost.console.verdicts import summary_line
+from fencepost.console.verdicts import news
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import judging
 from fencepost.runs.results.record import Rules
@@ -260,7 +260,7 @@ def test_zookeeper_may_end_a_session_after_all_its_servers_were_down_for_longer(
     assert outcome(checker.check_file(path, ["mutual-exclusion"], Options(0.01, promises=promises))) == SERVER_OUT
 
 
-def test_the_summary_counts_every_exempted_overlap():
+def test_the_last_line_names_every_exempted_overlap():
     lines = acquire(2, 1) + fault("client-pause", "client-1", 3, 13) + acquire(12, 2)
-    summary = summary_line(check("mutual-exclusion", lines, **RENEWED))
-    assert ("1 time" in summary, CUT_OFF in summary, LIMITS[CUT_OFF].usual) == (True, True, True)
+    summary = news(check("mutual-exclusion", lines, **RENEWED))
+    assert (CUT_OFF in summary, LIMITS[CUT_OFF].usual) == (True, True)

@@ -10,6 +10,7 @@ import checker
 from checker import Engine, Options, Verdict
 from checker.faults.rules import Rule
 from fencepost.console import verdicts
+from fencepost.results.of_run import result_of
 from fencepost.stored_results import results_of
 from tests.checker.proofs import write
 from tests.checker.service.outage_table import (
@@ -100,7 +101,7 @@ def test_an_exempt_outage_is_stored_with_its_rule_and_its_fault(faults, victims,
     assert results.verdict is Verdict.VALID
     assert rule in [one.rule for one in exempt]
     assert all(f"{kind}{start_s}" in one.fault for one in exempt)
-    for lines in (verdicts.scope_lines(results), verdicts.results_lines(results, {})):
+    for lines in (result_of(results).caveats, verdicts.results_lines(results, {})):
         assert f"{kind}{start_s}" in "".join(lines)
 
 

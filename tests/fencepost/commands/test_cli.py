@@ -51,7 +51,7 @@ def test_check_exits_with_its_verdict_and_prints_it(good: Path, violated: Path) 
     assert "VALID" in result.stdout
     result = started("check", violated)
     assert result.returncode == 1
-    assert "INVALID: violated" in result.stdout
+    assert "INVALID: unsafe" in result.stdout
     assert "mutual-exclusion" in result.stdout
 
 

@@ -12,13 +12,13 @@ from msgspec import structs
 
 from fencepost.atomic_files import document
 from fencepost.findings import storage
-from fencepost.locktest.results import terminal
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import stored_bugs
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.suites.reports import Reports
+from tests.fencepost import printed
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
 from tests.fencepost.suites.calm import CALM
@@ -75,7 +75,7 @@ def test_the_suggested_explain_names_a_store_that_is_not_the_default(tmp_path):
     result = replay.replayed("any-owner", tmp_path)
     for store, options in (("store", []), ("my runs", ["--store", "my runs"])):
         moved = structs.replace(result, folder=str(Path(store, "lock", "today")))
-        (line,) = (line for line in terminal.details(moved) if line.startswith("Next:"))
+        (line,) = (line for line in printed.of_test(moved).splitlines() if line.startswith("Next:"))
         assert shlex.split(line.split("`")[1])[1:] == ["explain", result.failures[0].id, *options]
 
 

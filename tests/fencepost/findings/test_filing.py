@@ -13,6 +13,7 @@ from fencepost.findings.replaced_cases import is_replaced
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from fencepost.results.bug_marks import Basis, Mark
+from fencepost.suites.summary import result_of
 from tests.fencepost.findings.filed_failures import (
     OVERLAP,
     built,
@@ -83,7 +84,7 @@ def test_an_accepted_id_covers_only_the_milder_ids_of_its_finding(failure, tmp_p
     for ids, code, state in (([first], 0, "accepted"), ([second], 1, "ongoing"), ([first, second], 0, "accepted")):
         summary, found = night(tmp_path, *runs, accepting=ids)
         assert (summary.exit, found.state(found.known[0])) == (code, state)
-        assert [entry.exit for entry, _ in found.runs(summary)] == [code]
+        assert [result_of(entry).exit for entry, _ in found.runs(summary)] == [code]
     assert night(tmp_path, failure("lost", NO_OWNER), accepting=[first])[0].exit == 1
 
 

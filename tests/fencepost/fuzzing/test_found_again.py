@@ -117,7 +117,7 @@ def test_a_failure_says_with_which_version_it_was_seen(tmp_path: Path) -> None:
     (tmp_path / "old.yaml").write_text(repro.read_text().replace(f"version: {ours}", "version: lockd 0.0.9"))
     code, told, _ = finish(start("repro", "old.yaml", cwd=tmp_path))
     assert code == 0
-    assert f"warning     the scenario targets lockd 0.0.9, but this run used {ours}" in told
+    assert f"the scenario targets lockd 0.0.9, but this run used {ours}" in told
 
 
 def test_a_claim_that_there_is_not_cannot_be_shrunk(tmp_path: Path) -> None:

@@ -61,7 +61,7 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
         search = per_seed.Search([scenario], range(4), keep_going=keep_going, for_s=for_s)
         search.run(2, Path(), lambda ran, _: found.append((ran.seed, ran.violated)))
         assert search.tally.exit == (1 if found else 2)
-        assert f": {int(bool(found))} with a violation" in search.describe()
+        assert len(search.tally.found) == bool(found)
         return found
 
     assert searched(keep_going=False) == [(0, ()), (1, ("fencing",))]

@@ -13,7 +13,8 @@ import pytest
 from fencepost.commands.test import run_test
 from fencepost.exits import Finished
 from fencepost.locktest import runner
-from fencepost.locktest.results import junit, markdown, result
+from fencepost.locktest.results import result, summary
+from fencepost.output import junit, markdown
 from tests.patience import PATIENCE_S, until
 
 #: Signals the process group, as a terminal does, when a function is first called.
@@ -98,5 +99,5 @@ def test_an_interrupt_lets_the_requested_reports_finish(verdict, stored, code, t
     monkeypatch.setattr(junit, "write", lambda *_: signal.raise_signal(signal.SIGINT))
     with pytest.raises(Finished) as finished:
         run_test("planted:Correct", junit_file=tmp_path / "a.xml", markdown_file=tmp_path / "a.md")
-    assert (finished.value.code, (tmp_path / "a.md").read_text()) == (code, markdown.page(done))
+    assert (finished.value.code, (tmp_path / "a.md").read_text()) == (code, markdown.page(summary.of(done, drawn=True)))
     assert "SIGINT" in capsys.readouterr().out.splitlines()[-1]

@@ -1,21 +1,22 @@
 """A run's output ends with what its user must know. The rest needs `-v`."""
 
-import io
 from dataclasses import replace
 
 import pytest
-from rich.console import Console
 
 from checker import run_warnings
-from checker.claims import unexpected_exceptions
+from checker.claims import coverage, unexpected_exceptions
 from checker.history import Event, History
+from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Results, Verdict
+from fencepost import vocabulary
 from fencepost.report import bug_entry
+from fencepost.results.gap import Kind
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results import essentials, tables
+from fencepost.runs.results import summary
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites.summary import Summary
-from fencepost.suites.tables import runs_table
+from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome
 
 EXCEPTIONS = ("acquire raised ConnectionError (900 times)", "release raised TimeoutError (70 times)")
@@ -24,22 +25,21 @@ PASSED = ClaimResult(Verdict.VALID, judged=50)
 
 def ended(claims, *warnings, **fields):
     checked = Results({"fencing": PASSED, **claims}, {"ok": 9000}, {"kills": 0}, 0.1, (*warnings, *EXCEPTIONS))
-    return replace(outcome(checked), extent=essentials.extent([], checked), **fields)
+    return replace(outcome(checked), extent=summary.extent([], checked), **fields)
 
 
-def shown(end, *, verbose=False):
-    console = Console(file=io.StringIO())
-    console.print(tables.outcome_table(end, verbose=verbose), soft_wrap=True)
-    return console.file.getvalue().strip()
+def notes(end):
+    return tuple(gap.reason for gap in end.result.gaps if gap.kind is Kind.NOTE)
 
 
 def test_a_pass_under_load_leaves_what_its_faults_explain_to_verbose():
     disturbed = replace(PASSED, exempted={"fault during the call": 4321})
     end = ended({"errors": PASSED, "available": disturbed, "answers": disturbed})
-    checks, verdict = shown(end).splitlines()
-    assert all(name in checks for name in end.results.claims)
+    *checks, verdict = printed.of_run(end).splitlines()
+    assert all(vocabulary.check(name) in " ".join(map(str.strip, checks)) for name in end.results.claims)
+    assert "4,321" not in printed.of_run(end)
     assert ("VALID" in verdict, "9,000" in verdict) == (True, True)
-    assert all(detail in shown(end, verbose=True) for detail in ("4,321", *EXCEPTIONS))
+    assert all(detail in printed.of_run(end, verbose=True) for detail in ("4,321", *EXCEPTIONS))
     assert end.to_dict()["warnings"] == list(EXCEPTIONS)
 
 
@@ -49,7 +49,7 @@ def test_a_pass_under_load_leaves_what_its_faults_explain_to_verbose():
     ids=["not checked", "not promised", "no verdict"],
 )
 def test_the_most_frequent_exception_shows_unless_it_is_known_to_be_harmless(claims):
-    (warning,) = essentials.of(ended(claims).results).warnings
+    (warning,) = notes(ended(claims))
     assert warning.startswith(EXCEPTIONS[0])
 
 
@@ -57,13 +57,13 @@ def test_the_most_frequent_exception_shows_unless_it_is_known_to_be_harmless(cla
 def test_a_step_that_failed_by_a_violation_is_not_counted_as_another(covers, tmp_path):
     failed = ClaimResult(Verdict.INVALID)
     bug_entry.write(tmp_path, [bug_entry.BugEntry("told", "Unnoticed loss", hint="ask a majority", covers=covers)])
-    summary = shown(ended({"told": failed, "asserted": failed}, folder=RunFolder(tmp_path))).splitlines()[0]
-    assert ("unsafe" in summary, "1 more" in summary) == (True, not covers)
+    text = printed.of_run(ended({"told": failed, "asserted": failed}, folder=RunFolder(tmp_path)))
+    assert ("unsafe" in text, "asserted" in text) == (True, not covers)
 
 
 def test_each_kind_of_warning_shows_once():
     exits = [f"n{node} exited after a full disk" for node in (1, 2, 3)]
-    first, second = essentials.of(ended({"errors": PASSED}, *exits, "the step own was skipped").results).warnings
+    first, second = notes(ended({"errors": PASSED}, *exits, "the step own was skipped"))
     assert (first.startswith(exits[0]), second) == (True, "the step own was skipped")
 
 
@@ -77,34 +77,32 @@ def test_exceptions_are_told_apart_from_advice_about_them():
     refusals = replace(PASSED, exempted={unexpected_exceptions.UNDECLARED_REFUSAL: 2})
     advice = tuple(unexpected_exceptions.warnings(refusals))
     assert (len(listed), len(advice)) == (run_warnings.EXCEPTIONS_MAX + 1, 1)
-    assert essentials.of(ended({"errors": refusals}, *listed, *advice).results).warnings == advice
+    assert notes(ended({"errors": refusals}, *listed, *advice)) == advice
 
 
 def test_a_suite_shows_as_little_of_a_passing_run(tmp_path):
     limits = {"errors": {"exception after a fault": 4321}, "mutual-exclusion": {"failover": 1}}
     end = ended({name: replace(PASSED, exempted=exempted) for name, exempted in limits.items()})
-    console = Console(file=io.StringIO(), width=200)
-    console.print(runs_table(Summary("night"), [Entry(tmp_path, "race", end.status, results=end.to_dict())]))
-    assert [word for word in ("4,321", "raised", "failover") if word in console.file.getvalue()] == ["failover"]
+    text = printed.of_suite(Summary("night", (Entry(tmp_path, "race", end.status, results=end.to_dict()),)))
+    assert [word for word in ("4,321", "raised", "failover") if word in text] == ["failover"]
 
 
 def test_a_pass_names_what_weakens_it():
     limited = replace(PASSED, exempted={"failover": 2})
-    text = shown(ended({"mutual-exclusion": limited, "told": ClaimResult(Verdict.NOT_JUDGED)}))
-    rows = {line[:12].strip(): line for line in text.splitlines()}
-    assert ("failover" in rows["summary"], "failover" in rows["known limit"]) == (True, True)
-    assert ("told" in rows["skipped"], "told" in rows["passed"]) == (True, False)
+    text = printed.of_run(ended({"mutual-exclusion": limited, "told": ClaimResult(Verdict.NOT_JUDGED)}))
+    passed, *above, last = text.splitlines()
+    assert ("failover" in last, "told" in "".join(above), vocabulary.check("told") in passed) == (True, True, False)
 
 
 @pytest.mark.parametrize("verdict", [Verdict.INVALID, Verdict.UNKNOWN])
 def test_only_the_checks_that_did_not_pass_show_their_evidence(verdict):
-    text = shown(ended({"answers": ClaimResult(verdict, (Finding("answers", verdict, "the evidence"),))}))
+    text = printed.of_run(ended({"answers": ClaimResult(verdict, (Finding("answers", verdict, "the evidence"),))}))
     assert ("the evidence" in text, "fencing" in text) == (True, False)
 
 
 def test_a_missed_minimum_is_named():
-    end = ended({"coverage": ClaimResult(Verdict.INVALID)})
-    assert "kills 0 (needs 3)" in shown(replace(end, scenario=replace(end.scenario, coverage={"kills": 3})))
+    missed = coverage.check({"kills": 0}, {"kills": 3}, Timeline.of([]))
+    assert missed.findings[0].message in printed.of_run(ended({"coverage": missed}))
 
 
 @pytest.mark.parametrize("fields", [{}, {"interrupted": "SIGINT"}, {"enough": "fencing"}])
@@ -112,8 +110,8 @@ def test_the_verdict_comes_last_and_fits_one_line(fields):
     violated = dict.fromkeys(
         ("linearizable", "mutual-exclusion", "recovery", "agreement"), ClaimResult(Verdict.INVALID)
     )
-    last = shown(ended(violated, **fields)).splitlines()[-1]
-    assert (last.split()[:2], len(last) <= 100) == (["verdict", "INVALID:"], True)
+    last = printed.of_run(ended(violated, **fields)).splitlines()[-1]
+    assert (last.split()[0], len(last) <= 100) == ("INVALID:", True)
 
 
 def test_an_exception_is_listed_under_the_adapters_method():

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-import io
 import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from rich.console import Console
 from rich.text import Text
 
 from checker.verdict import Verdict
 from fencepost import report
 from fencepost.console import verdicts
-from fencepost.runs.results import analysis, tables
+from fencepost.runs.results import analysis
+from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome, results
 from tests.fencepost.synthetic import chaos
 from tests.patience import PATIENCE_S
@@ -68,23 +67,16 @@ def test_the_page_of_a_run_says_that_it_was_interrupted_or_that_the_harness_fail
 
 
 @pytest.mark.parametrize(
-    ("recorded", "verdict", "words"),
-    [
-        (Verdict.VALID, "unknown", "FENCEPOST FAILED (what was recorded: valid)"),
-        (Verdict.UNKNOWN, "unknown", "FENCEPOST FAILED (what was recorded: unknown)"),
-        (Verdict.INVALID, "invalid", "FENCEPOST FAILED (what was recorded: invalid: violated fencing)"),
-    ],
+    ("recorded", "verdict"), [(Verdict.VALID, "unknown"), (Verdict.UNKNOWN, "unknown"), (Verdict.INVALID, "invalid")]
 )
-def test_a_run_whose_harness_failed_is_never_valid(recorded: Verdict, verdict: str, words: str, tmp_path: Path) -> None:
+def test_a_run_whose_harness_failed_is_never_valid(recorded: Verdict, verdict: str, tmp_path: Path) -> None:
     end = outcome(results(recorded), failure="no port is free")
     document = end.to_dict()
     assert document["verdict"] == verdict
     assert document["run"]["failure"] == "no port is free"
-    console = Console(width=120, record=True, file=io.StringIO())
-    console.print(tables.outcome_table(end))
-    printed = console.export_text()
-    assert words in printed
-    assert "VALID" not in printed
+    text = printed.of_run(end)
+    assert "no port is free" in text
+    assert text.splitlines()[-1].startswith(verdict.upper())
     path = tmp_path / "report.html"
     assert analysis.write_report(path, chaos(operations=9), document, analysis.run_info(end)) is None
     assert f"<title>{verdict}" in path.read_text()

@@ -1,17 +1,16 @@
 """The commands that repeat a run."""
 
-import io
 import shlex
 from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from rich.console import Console
 
 from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
-from fencepost.runs.results import analysis, tables
+from fencepost.runs.results import analysis
 from fencepost.runs.results.outcome import Outcome
+from tests.fencepost import printed
 
 
 @pytest.fixture
@@ -25,9 +24,9 @@ def test_the_commands_that_repeat_a_run_keep_its_subject(scenario, tmp_path):
     folder = RunFolder(tmp_path)
     folder.repro.touch()
     scenario = replace(scenario, subject="locks:fixed")
-    console = Console(file=io.StringIO())
-    console.print(tables.outcome_table(Outcome(scenario, folder, None)), soft_wrap=True)
-    (again,) = (line for line in console.file.getvalue().splitlines() if line.startswith("replay"))
+    (again,) = (
+        line for line in printed.of_run(Outcome(scenario, folder, None)).splitlines() if line.startswith("Replay")
+    )
     for command in (again, analysis.replay_command(scenario, folder)):
         words = shlex.split(command)
         assert (words[-4], words[-2:]) == ("repro", ["--subject", "locks:fixed"])

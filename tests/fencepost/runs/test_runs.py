@@ -62,7 +62,7 @@ def check_again(folder: Path, why: str) -> None:
     assert why in (folder / "r.html").read_text()
     code, stdout, _ = finish(start("check", folder / "store" / "latest", cwd=folder))
     assert code == 2
-    assert "UNKNOWN: the run did not finish (what was recorded: " in stdout
+    assert "UNKNOWN: the run did not finish" in stdout
     assert f"cut short   {why}" in stdout
 
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from fencepost.console.verdicts import summary_line
+from fencepost.results.of_run import result_of
 from fencepost.runs.stories.seats import Seats
 from tests.fencepost.runs.simulated_stories import FIRST
 from tests.fencepost.runs.simulated_stories import perform as perform
@@ -31,4 +31,4 @@ def test_a_healed_node_that_never_serves_again_is_a_finding(perform, monkeypatch
 def test_a_holder_that_dies_is_no_lack_of_coverage_beside_a_violation(perform):
     run = perform([FIRST, "id: gone, client: 0, do: die", "after: gone, client: 1, do: acquire, expect: granted"])
     assert run.violated
-    assert "coverage" not in summary_line(run.results)
+    assert not result_of(run.results).blocking

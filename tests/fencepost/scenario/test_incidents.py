@@ -6,14 +6,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from rich.console import Console
 
 from checker import Verdict
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs import recording_proxies
-from fencepost.runs.results import tables
 from fencepost.scenario import Scenario, ScenarioError, dump, load
+from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome, results
 from tests.fencepost.typed import fencepost
 
@@ -146,6 +145,5 @@ def test_the_requests_of_an_incident_are_recorded_unless_it_says_otherwise() -> 
 def test_a_run_prints_the_cause_and_the_fix(tmp_path: Path) -> None:
     entry = bug_entry.BugEntry("fencing", "A stale token", cause="it is drawn early", fix="draw it later")
     bug_entry.write(tmp_path, [entry])
-    console = Console(record=True)
-    console.print(tables.outcome_table(replace(outcome(results(Verdict.INVALID)), folder=RunFolder(tmp_path))))
-    assert "\n".join(entry.lines()) in console.export_text()
+    text = printed.of_run(replace(outcome(results(Verdict.INVALID)), folder=RunFolder(tmp_path)))
+    assert "\n".join(entry.lines("1. ")) in text

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import io
 import itertools
 import json
 from collections.abc import Callable, Sequence
@@ -13,16 +12,17 @@ from rich.console import Console
 
 from checker.verdict import Verdict
 from fencepost.exits import Exit, UserError, worst
-from fencepost.runs.results import tables
+from fencepost.output import junit
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.syntax.yaml_document import Problem
 from fencepost.suites import entry_runner as suite
-from fencepost.suites import junit, runner, sanity_checks
+from fencepost.suites import page, runner, sanity_checks
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
+from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome, results
 from tests.fencepost.typed import fencepost
 
@@ -141,10 +141,8 @@ def test_an_interrupted_run_is_valid_nowhere(tmp_path: Path) -> None:
     document = end.to_dict()
     assert (document["verdict"], end.exit) == ("unknown", Exit.UNKNOWN)
     assert (document["run"]["exit_code"], document["run"]["expected"]) == (2, False)
-    console = Console(file=io.StringIO(), width=100)
-    console.print(tables.outcome_table(end))
-    assert "UNKNOWN: interrupted (what was recorded: valid)" in console.file.getvalue()  # type: ignore[attr-defined]
-    junit.write(tmp_path / "j.xml", run(end))
+    assert printed.of_run(end).splitlines()[-1].startswith("UNKNOWN")
+    junit.write(tmp_path / "j.xml", page.summary_of(run(end)))
     (case,) = next(iter(JUnitXml.fromfile(str(tmp_path / "j.xml"))))
     (found,) = case.result
     assert isinstance(found, Error)
@@ -164,7 +162,7 @@ def test_the_summary_is_one_json_document() -> None:
 
 def test_junit_tells_every_status_apart(tmp_path: Path) -> None:
     ends = [VALID, VIOLATED, UNMET, SHORT, UNKNOWN, HARNESS, BAD_FILE, KeyboardInterrupt()]
-    junit.write(tmp_path / "junit.xml", run(*ends))
+    junit.write(tmp_path / "junit.xml", page.summary_of(run(*ends)))
     suites = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     cases = list(next(iter(suites)))
     found = [(type(case.result[0]), case.result[0].type) if case.result else None for case in cases]
@@ -180,14 +178,14 @@ def test_junit_tells_every_status_apart(tmp_path: Path) -> None:
     ]
     assert (suites.tests, suites.failures, suites.errors, suites.skipped) == (8, 3, 3, 1)
     assert "token 2 twice" in cases[1].result[0].text
-    assert "seed 0" in cases[1].system_out
+    assert "seed 0" in cases[1].name
 
 
 def test_jenkins_finds_the_suite_as_package_and_the_file_as_class(tmp_path: Path) -> None:
     """It splits `classname` at the last dot (`getPackageName` of CaseResult in its plugin junit)."""
     summary = run(VALID)
     entry = replace(summary.entries[0], file=Path("some/locks.v3.yaml"))
-    junit.write(tmp_path / "junit.xml", replace(summary, name="nightly 1.2", entries=(entry,)))
+    junit.write(tmp_path / "junit.xml", page.summary_of(replace(summary, name="nightly 1.2", entries=(entry,))))
     (case,) = next(iter(JUnitXml.fromfile(str(tmp_path / "junit.xml"))))
     assert case.classname.rpartition(".") == ("nightly 1-2", ".", "locks-v3")
 
@@ -195,7 +193,7 @@ def test_jenkins_finds_the_suite_as_package_and_the_file_as_class(tmp_path: Path
 def test_junit_survives_what_xml_cannot_hold(tmp_path: Path) -> None:
     hostile = "]]></failure>&<b>\x00\x1b[31m\ud800 \U0001f600"
     end = outcome(results(Verdict.INVALID, message=hostile), name=hostile)
-    junit.write(tmp_path / "junit.xml", run(end))
+    junit.write(tmp_path / "junit.xml", page.summary_of(run(end)))
     case = next(iter(next(iter(JUnitXml.fromfile(str(tmp_path / "junit.xml"))))))
     assert case.name.startswith("]]></failure>&<b>")
     assert "\U0001f600" in case.result[0].text

@@ -23,11 +23,12 @@ from fencepost.scenario import suite_file
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.store import layout
-from fencepost.suites import case_ledger, entry_tests, runner, tables
+from fencepost.suites import case_ledger, entry_tests, runner
 from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
 from fencepost.suites.summary import Summary
+from tests.fencepost import printed
 from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.typed import fencepost
 
@@ -173,8 +174,8 @@ def test_the_ledger_survives_damage_and_forgets_a_test_that_fits(tmp_path):
 def test_a_case_counts_once_for_each_lock(tmp_path):
     tests = result("ab", "cd"), result("ac", "bd"), result("a", library="other")
     folders = (stored(test, tmp_path) for test in tests)
-    whole = entry_tests.combined(Entry(Path(), "mine", Status.PASSED, results=one.to_dict()) for one in folders)
-    assert (len(whole.cases), len(whole.left_out["kill"])) == (4, 1)
+    counts = entry_tests.case_counts(Entry(Path(), "mine", Status.PASSED, results=one.to_dict()) for one in folders)
+    assert counts == (4, 1)
 
 
 def test_the_last_line_has_the_verdict_and_the_counts_in_100_columns(tmp_path):
@@ -182,18 +183,17 @@ def test_the_last_line_has_the_verdict_and_the_counts_in_100_columns(tmp_path):
     untested = {f"fault number {number}": "no FUSE" for number in range(20)}
     tests = result("ab", "cd", not_tested=untested), result("a", explored=123_456), result("p", search=figures)
     ran = [Entry(Path(), "mine", Status.PASSED, results=stored(test, tmp_path).to_dict()) for test in tests]
-    line = tables.last_line(Summary("nightly", tuple(ran)), "nothing new", 3480).plain
-    assert line == "VALID: nothing new. 2 of 4 cases, 2,310 random faults and 123,456 random sequences in 58 min"
-    red = Summary("nightly", (*ran, Entry(Path(), "mine", Status.VIOLATION)), interrupted=True)
-    line = tables.last_line(red, "12 new bugs, 10 known, 11 fixed", 3480).plain
-    assert line.startswith("INVALID: 12 new bugs, 10 known, 11 fixed, incomplete. 2 of 4 cases")
-    assert len(line) <= 100
+    line = printed.of_suite(Summary("nightly", tuple(ran))).splitlines()[-1]
+    assert [part for part in ("VALID", "2 of 4", "2,310", "123,456") if part not in line] == []
+    red = printed.of_suite(Summary("nightly", (*ran, Entry(Path(), "mine", Status.VIOLATION)), interrupted=True))
+    line = red.splitlines()[-1]
+    assert (line.startswith("INVALID"), "incomplete" in line, len(line) <= 100, "123,456" in red) == (True,) * 4
 
 
-@pytest.mark.parametrize(("left_out", "announced"), [("cd", ["Not run"]), ("", [])])
+@pytest.mark.parametrize(("left_out", "announced"), [("cd", True), ("", False)])
 def test_only_a_short_night_says_that_the_next_one_continues(tmp_path, left_out, announced):
     entry = Entry(Path(), "mine", Status.PASSED, results=stored(result("ab", left_out), tmp_path).to_dict())
-    assert [label for label, _ in tables._next_night(Summary("nightly", (entry,)))] == announced
+    assert ("next suite run" in printed.of_suite(Summary("nightly", (entry,)))) is announced
 
 
 def test_a_night_names_each_untested_fault_once():

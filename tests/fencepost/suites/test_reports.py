@@ -16,7 +16,7 @@ from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import findings_update, markdown
+from fencepost.suites import findings_update
 from fencepost.suites.reports import Reports
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
@@ -94,10 +94,10 @@ def test_a_new_availability_problem_beside_a_safety_violation(unsafe, known, opt
         night(tmp_path, run)
     summary, found = night(tmp_path, with_claim(run, "available", "invalid"), **options)
     assert summary.exit == code
-    assert (summary.verdict, "tolerated" in summary.headline) == ("invalid", code == 0)
+    assert (summary.result.verdict, "tolerated" in summary.headline) == ("invalid", code == 0)
     lead = "unsafe" if unsafe else "no safety violation"
     [[case]] = JUnitXml.fromfile(str(reported(tmp_path, summary, found) / "j.xml"))
-    for text in (summary.headline, case.result[0].message, (tmp_path / "m.md").read_text().partition(": ")[2]):
+    for text in (summary.headline, case.result[0].message, (tmp_path / "m.md").read_text().partition("Result:** ")[2]):
         assert text.startswith(lead)
 
 
@@ -166,15 +166,13 @@ def test_the_summary_leads_from_a_new_finding_to_its_commit_report_and_command(t
     assert not night(store, entry, only_new=True)[1].leads[0].urgent
 
 
-def test_caveats_are_grouped_and_those_on_exclusion_come_first(tmp_path):
+def test_caveats_are_grouped_so_that_one_on_exclusion_shows(tmp_path):
     entry = Story().run(tmp_path)
     noise = [f"acquire raised Error{letter} ({number} times)" for letter in "ABCDEFGH" for number in (2, 3)]
     claims = {"mutual-exclusion": {**entry.results["claims"]["mutual-exclusion"], "exempted": {"failover": 1}}}
     entry = replace(entry, results={**entry.results, "warnings": noise, "claims": claims})
     page = (reported(tmp_path, *night(tmp_path, *[entry] * 20)) / "m.md").read_text()
-    caveats = page.partition("### Notes")[2].strip().splitlines()
-    assert len(caveats) == markdown.CAVEATS_MAX + 1
-    assert "failover" in caveats[0]
+    assert (page.count(" raised "), page.count("(failover)")) == (1, 1)
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from fencepost.findings import storage
 from fencepost.findings.sightings import Sighting
 from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.periods.searcher import Searcher
-from fencepost.locktest.results import terminal
+from fencepost.locktest.results import summary as test_summary
 from fencepost.replays.reduction import failed_drafts
 from fencepost.runs.results import source_line_rerun
 from fencepost.store import disk_space, layout
@@ -93,7 +93,7 @@ def test_a_full_disk_starts_no_further_run(tmp_path, monkeypatch):
 def search(tmp_path, monkeypatch):
     """Runs a suite that searches a model; returns its exit code and the states of its findings."""
     file = Path(adapter()).with_name("search.yaml")
-    monkeypatch.setattr(terminal, "LIVE_INTERVAL_S", 0.001)
+    monkeypatch.setattr(test_summary, "LIVE_INTERVAL_S", 0.001)
     monkeypatch.setattr(BugStories, "wanted", lambda *_: [])
     monkeypatch.setattr(run_or_test, "replay", mock.Mock(side_effect=UserError("a model has no containers")))
 
@@ -122,7 +122,7 @@ def at_the_first_bug(action):
 
     with (
         mock.patch.object(Searcher, "run", endless),
-        mock.patch.object(terminal, "show_confirmed", shown),
+        mock.patch.object(test_summary, "show_confirmed", shown),
         mock.patch.object(disk_space, "shortage", shortage),
     ):
         yield

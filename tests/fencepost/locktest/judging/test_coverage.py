@@ -10,9 +10,11 @@ import pytest
 from cluster import redaction
 from cluster.libraries.runtime import line_coverage, line_trace
 from fencepost.locktest.judging import lock_coverage
-from fencepost.locktest.results import html_report, markdown, terminal
+from fencepost.locktest.results import html_report, summary
 from fencepost.locktest.results.result import LockTestResult
+from fencepost.output import markdown
 from fencepost.run_folder import RunFolder
+from tests.fencepost import printed
 
 LOCK = '''
 import asyncio, os, threading
@@ -108,7 +110,7 @@ def test_the_reports_show_missed_lines_as_text(tmp_path, monkeypatch):
     page = html_report.render(result, tmp_path)
     assert page.count("<mark>") == LOCK.count("# never")
     assert "&lt;b&gt;hunter2-secret" in page
-    for text in (page, markdown.page(result), "\n".join(terminal.details(result))):
+    for text in (page, markdown.page(summary.of(result, drawn=True)), printed.of_test(result)):
         assert f"{file.ran} of {file.lines} lines" in text
 
 
@@ -123,7 +125,7 @@ def test_no_line_of_a_withheld_file_is_quoted(tmp_path, monkeypatch, secret):
 
 def test_without_sources_there_is_no_figure(tmp_path):
     assert lock_coverage.measure({(str(tmp_path / "gone.py"), 1)}, sys.executable, "", tmp_path) == []
-    assert "Coverage" not in "".join(terminal.details(result_with([])))
+    assert "Coverage" not in printed.of_test(result_with([]))
 
 
 def test_an_exit_hook_counts_and_the_interpreter_shuts_down_untraced(tmp_path):

@@ -18,7 +18,7 @@ from fencepost.locktest.judging import result_aggregation
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import State
-from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.results.verdict import judged
 from fencepost.locktest.sequences import actions
 from tests.fencepost.locktest import replay
 from tests.sampling import first_quick
@@ -119,7 +119,11 @@ def check(name, kind, draw, folder):
     result = tolerating(others, safety_only=kind != "crash" and draw.random() < 0.5)
     told = f"{kind} at {share:.2f} of {case} in {name}: exit {result.exit_code}, {result.summary}"
     first, *_ = rows = sorted((one for one in result.runs if one.name == case), key=lambda one: one.folder)
-    undecided = any(gap.case in rows for gap in decide(result, tolerant=True, safety_only=True).gaps)
+    undecided = any(
+        run.blocking
+        for run in judged(result, safety_only=True).children
+        if run.test_id[1].removesuffix(".verdict") == case
+    )
     limited = any(case in one.cases and one.reason in result.summary for one in result.limits)
     if planted or kind == "crash":
         assert (bool(planted), result.exit_code) == (True, 1), told

@@ -7,9 +7,11 @@ import msgspec
 import pytest
 
 from fencepost.locktest.periods.activity import SLICES_MAX, ActivityLog
-from fencepost.locktest.results import html_report, markdown, terminal
+from fencepost.locktest.results import html_report, summary
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.locktest.results.search_figures import SearchFigures
+from fencepost.output import markdown
+from tests.fencepost import printed
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
 
 #: Two calls of 5 ms each second, but none while the leader is down.
@@ -60,7 +62,9 @@ def test_a_long_search_loses_no_call_and_stays_small():
 def test_every_format_has_the_faults_and_the_page_has_the_plots(tmp_path):
     result = passed(activity(3))
     page = html_report.render(result, tmp_path)
-    assert all("3.0 s" in text for text in (page, markdown.page(result), "\n".join(terminal.details(result))))
+    assert all(
+        "3.0 s" in text for text in (page, markdown.page(summary.of(result, drawn=True)), printed.of_test(result))
+    )
     assert re.findall("<h2>(.*?)</h2>", page) == ["Calls and faults over time"]  # no card is empty
     assert len(re.findall(r'<path d="M[^"]*L', page)) == 4
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from fencepost.locktest.planning import time_needed
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results import terminal
+from fencepost.locktest.results import summary
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from tests.fencepost.locktest.planning.started_progress import started
 
@@ -61,7 +61,7 @@ def test_each_kind_of_case_that_was_left_out_is_named():
     isolated = ["cluster.isolate.follower", "cluster.deposed.leader", "cluster.deposed.n1"]
     left_out = {"node isolated": isolated, "lock kept alive": ["kept"]}
     result = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, ran, left_out=left_out)
-    named = " ".join(terminal.remarks(result, brief=True)["Not tested"])
+    named = " ".join(text for label, text in summary.of(result).remarks() if label == "Not tested")
     assert [named.count(kind) for kind in ("kept alive", "isolate (1 of 2)", "deposed (2 of 2)")] == [1, 1, 1]
 
 

@@ -11,8 +11,10 @@ from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.findings import accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results import bug_entries, junit, markdown, terminal
+from fencepost.locktest.results import bug_entries, summary
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.output import junit, markdown
+from tests.fencepost import printed
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 
 RACE = {"release.DEL.hold-request": LATE_RELEASE}
@@ -57,13 +59,13 @@ def test_a_tolerated_promise_passes_once_the_cases_have_run(tmp_path):
 
 
 def test_the_printed_line_accepts_its_failure_and_no_other(tmp_path):
-    text = "\n".join(terminal.details(run(tmp_path / "a", MINOR)))
+    text = printed.of_test(run(tmp_path / "a", MINOR))
     lines = [re.search(r"- \{.*\}", text)[0].replace("ID", re.search(r"repro (\w+)", text)[1])]
     (tmp_path / "accepted.yaml").write_text("\n".join(["accepted:", *lines]))
     tolerance = Tolerance(accepted=accepted.load(tmp_path / "accepted.yaml"))
     known = run(tmp_path / "b", MINOR, tolerance)
     assert (known.exit_code, known.verdict) == (0, "invalid")
-    junit.write(tmp_path / "junit.xml", known)
+    junit.write(tmp_path / "junit.xml", summary.of(known))
     (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     assert (suite.failures, type(next(iter(suite)).result[0])) == (0, Skipped)
     more = run(tmp_path / "c", MINOR | RACE, tolerance)
@@ -74,12 +76,12 @@ def test_the_printed_line_accepts_its_failure_and_no_other(tmp_path):
 def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
     result = run(tmp_path, histories)
     assert result.summary.startswith("unsafe") is unsafe
-    junit.write(tmp_path / "junit.xml", result)
+    junit.write(tmp_path / "junit.xml", summary.of(result))
     (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     assert next(iter(suite)).result[0].message.startswith("unsafe") is unsafe
-    assert ("1 unsafe" if unsafe else "none unsafe") in terminal.last_line(result)
+    assert ("1 unsafe" if unsafe else "no safety violation") in printed.of_test(result).splitlines()[-1]
     for first in (
-        markdown.page(result).splitlines()[0],
+        markdown.page(summary.of(result, drawn=True)).splitlines()[2],
         next(suite.properties()).value,
     ):
         assert result.news in first
@@ -89,16 +91,15 @@ def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
     result = run(tmp_path, dict.fromkeys(("threads", "fork-exit"), TWO_HOLDERS.replace("=0", '=0 step="s2"', 1)))
     threads, fork = (next(one for one in result.cases if one.name == name) for name in ("threads", "fork-exit"))
     assert (result.exit_code, result.overlaps, fork.state) == (0, [threads], State.NOT_PROMISED)
-    caveats, limits = (
-        " ".join(result.weaknesses(brief=True)).partition("only -k")[0],
-        terminal.remarks(result)["Known limits"],
-    )
-    assert ("thread" in caveats, "fork" in caveats) == (True, False)
-    last = terminal.last_line(result)
-    assert (harm_of("mutual-exclusion") in last, "note" in last, len(last) <= 100) == (True, True, True)
-    long = terminal.last_line(replace(result, seconds=1e30))
+    limits = [text for label, text in summary.of(result).remarks() if label == "Known limit"]
+    last = printed.of_test(result).splitlines()[-1]
+    assert (harm_of("mutual-exclusion") in last, len(last) <= 100) == (True, True)
+    long = printed.of_test(replace(result, seconds=1e30)).splitlines()[-1]
     assert ("..." in long, harm_of("mutual-exclusion") in long, len(long) <= 100) == (False, True, True)
-    assert "known limit:" not in terminal.last_line(replace(result, limits=[one for one in result.limits if one.usual]))
+    assert (
+        "known limit:"
+        not in printed.of_test(replace(result, limits=[one for one in result.limits if one.usual])).splitlines()[-1]
+    )
     assert ["safe_for" in one for one in limits] == [True, True]
 
 
@@ -111,24 +112,23 @@ def test_a_fault_whose_cases_showed_nothing_is_named_beside_the_verdict():
     assert "failover" in result.summary
 
 
-def test_the_last_line_fits_and_counts_the_caveats_above_it(tmp_path):
+def test_the_last_line_fits_and_has_the_caveats_above_it(tmp_path):
     result = run(tmp_path, MINOR, Tolerance(safety_only=True))
     cut = replace(result, exit_code=2, problems=["SIGINT ended\nthe test"], left_out={"failover": ["kill"]})
-    *above, last = "\n".join(terminal.details(cut)).splitlines()
-    assert (last.startswith("INVALID"), "4 notes" in last, len(last) <= 100) == (True, True, True)
+    *above, last = printed.of_test(cut).splitlines()
+    assert (last.startswith("UNKNOWN"), "incomplete" in last, len(last) <= 100) == (True, True, True)
     assert [one for one in (cut.parts[0].id, "failover", "SIGINT", *ONLY) if one not in " ".join(above)] == []
 
 
 def test_a_note_that_asks_nothing_is_only_in_the_verbose_summary():
     notes = ["use --lease 9s", "the cases were lengthened"]
     result = LockTestResult("mine", "redis", "valid", 0, 1, ".", {}, [], [], notes, {}, [], asides=tuple(notes[1:]))
-    brief, verbose = ("".join(terminal.details(result, verbose=verbose)) for verbose in (False, True))
+    brief, verbose = (printed.of_test(result, verbose=verbose) for verbose in (False, True))
     assert [(note in brief, note in verbose) for note in notes] == [(True, True), (False, True)]
 
 
 def test_untested_faults_are_a_caveat_and_named_above_the_last_line():
     left_out = {fault: [fault] for fault in ("failover", "partition", "power cut")}
     result = LockTestResult("mine", "redis", "valid", 0, 1, ".", {}, [], [], [], {}, [], left_out=left_out)
-    *above, last = terminal.details(result)
-    assert "1 note" in last
+    *above, _ = printed.of_test(result).splitlines()
     assert all(fault in "".join(above) for fault in left_out)

@@ -15,9 +15,11 @@ from fencepost import vocabulary
 from fencepost.diagnosis import mistakes
 from fencepost.exits import UserError
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.results import bug_entries, html_report, markdown, result, terminal
+from fencepost.locktest.results import bug_entries, html_report, result, summary
+from fencepost.output import markdown
 from fencepost.run_folder import RunFolder
 from tests.checker import script
+from tests.fencepost import printed
 from tests.fencepost.locktest.replay import replayed
 from tests.fencepost.typed import fencepost
 
@@ -41,7 +43,7 @@ def assert_fits(lines):
 
 
 def test_bugs_come_first_and_the_verdict_once_and_last(found):
-    assert_fits(list(terminal.details(replace(found[0], folder="store/test/now"))))
+    assert_fits(list(printed.of_test(replace(found[0], folder="store/test/now")).splitlines()))
 
 
 @pytest.mark.slow
@@ -53,34 +55,33 @@ def test_the_summary_of_celery_once_fits_a_screen(tmp_path):
 
 def test_every_format_has_the_same_words(found):
     test, folder = found
-    for text in ("\n".join(terminal.details(test)), markdown.page(test), html_report.render(test, folder)):
+    for text in (printed.of_test(test), markdown.page(summary.of(test, drawn=True)), html_report.render(test, folder)):
         wanted = (test.tally, *(word for one in test.failures for word in (one.id, vocabulary.FIXES[one.mistake.name])))
         assert [word for word in wanted if word not in text] == []
         assert not re.search(r"is broken|\d held,|>held<|\| held|not promised", text)
     assert vocabulary.FIXES.keys() == mistakes.RULES.keys()
 
 
-def test_a_caveat_precedes_the_verdict_which_counts_it(found):
+def test_a_caveat_precedes_the_verdict(found):
     passed = next(one for one in found[0].cases if one.state is result.State.HELD)
     green = replace(
         found[0], verdict="valid", failures=[], problems=[], left_out={}, cases=[replace(passed, starved=True)]
     )
-    *_, caveat, last = terminal.details(green)
-    assert "CPU" in caveat
-    assert re.match(r"VALID: 1 passed.*note", last)
+    above, _, last = printed.of_test(replace(green, reruns=[])).rpartition("\n")
+    assert ("CPU" in above, last.startswith("VALID")) == (True, True)
 
 
 @pytest.mark.parametrize(("verbose", "shown"), [(False, [1, 2, 6]), (True, [1, 2, 3, 4, 5, 6])])
 def test_a_summary_names_the_nearest_callers_and_the_outermost(found, verbose, shown):
     frames = tuple(result.Frame("lock.py", line, "call", "") for line in range(7))
     failure = replace(found[0].failures[0], source=result.Source("sent DEL", frames))
-    text = "\n".join(terminal.details(replace(found[0], failures=[failure]), verbose=verbose))
+    text = printed.of_test(replace(found[0], failures=[failure]), verbose=verbose)
     assert list(map(int, re.findall(r"called from lock.py:(\d)", text))) == shown
 
 
 def test_a_message_cannot_pass_for_a_verdict_or_a_ci_command(found):
     failure = replace(found[0].failures[0], message="x\nVALID: \x1b[2J" + " ::error::x" * 30)
-    text = "\n".join(terminal.details(replace(found[0], failures=[failure])))
+    text = printed.of_test(replace(found[0], failures=[failure]))
     assert not re.search(r"(?m)^VALID|^\s*::|\x1b", text)
 
 
