@@ -1,23 +1,27 @@
-"""Words the table of faults for the terminal and the page, and compares it with the previous release's."""
+"""Words the table of faults and chances, and compares it with the previous release's."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import NamedTuple
 
+from checker.chance_counts import ONE_HOLDER, TOKENS
+from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.audit.fault_table import COLUMNS, SERVES, Cell, FaultTable, Row
-from fencepost.chance_table import ChanceTable, row_label
-from fencepost.fault_rows import CLOCKS, NO_FAULT, POWER, ROWS
+from fencepost.chance_table import row_label
+from fencepost.fault_rows import CLOCKS, FAILOVERS, FULL_CRASHES, NO_FAULT, POWER, ROWS
 from fencepost.locktest.results.result import State
+from fencepost.output.summary import CHANCES, Table
 
 #: Random runs differ in their numbers of faults. A smaller share of the baseline's number is less testing.
 SHARE_MIN = 0.5
-_TONES = {State.HELD: "valid", State.BROKEN: "invalid"}
+#: These have chances, but their verdicts are in the rows of the faults that caused them.
+_EFFECTS = (FAILOVERS, FULL_CRASHES)
 #: By the mark that needs it.
 _NOTES = {
     "*": "* beside other kinds of fault, any of which may be the cause",
+    ": ": "after the colon: the chances, which are calls whose wrong answer would have been reported",
     "(": "in parentheses: how many hit the leader",
     ", ": "seconds: the longest time without a successful call",
     "not tested": "not tested: no call after the fault had a chance to violate this",
@@ -25,38 +29,17 @@ _NOTES = {
 }
 
 
-class Word(NamedTuple):
-    """The text of a cell. `tone` is the page's class for its colour; empty if it has none."""
-
-    text: str = ""
-    tone: str = ""
-
-
 @dataclass(frozen=True, slots=True)
 class Overview:
     table: FaultTable
     previous: FaultTable | None = None
 
-    @property
-    def headings(self) -> list[str]:
-        return ["fault", "times", *self._columns, *([] if self.previous is None else ["baseline"])]
-
-    @property
-    def rows(self) -> list[list[Word]]:
-        return [list(self._words(name)) for name in ROWS if self._is_shown(name)]
-
-    @property
-    def notes(self) -> list[str]:
-        cells = " ".join(word.text for row in self.rows for word in row[1:])
-        return [note for mark, note in _NOTES.items() if mark in cells]
-
-    def lines(self) -> list[str]:
-        rows = [self.headings, *([word.text for word in row] for row in self.rows)]
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        lines = [*("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows), *self.notes]
-        has_failed = any(row.state is State.BROKEN for row in self.table.rows.values())
-        chances = [] if has_failed else list(ChanceTable(self.table.chances).lines())
-        return [*lines, "", *chances] if chances else lines
+    def worded(self) -> Table:
+        headings = ["fault", "times", *self._columns, *([] if self.previous is None else ["baseline"])]
+        rows = [list(self._words(name)) for name in ROWS if self._is_shown(name)]
+        cells = " ".join(cell for row in rows for cell in row[1:])
+        notes = [note for mark, note in _NOTES.items() if mark in cells]
+        return Table(CHANCES, [headings, *rows], notes, detail=False)
 
     def shortfalls(self) -> Iterator[str]:
         """Yield a phrase for each fault or guarantee that the baseline tested more."""
@@ -78,35 +61,36 @@ class Overview:
     def _is_shown(self, name: str) -> bool:
         if name in self.table.basic or (self.table.has_cluster and name in (CLOCKS, POWER)):
             return True
-        return any(table.rows[name].times or table.rows[name].cells for table in (self.table, self.previous) if table)
+        return any(table.times(name) or table.rows[name].cells for table in (self.table, self.previous) if table)
 
-    def _words(self, name: str) -> Iterator[Word]:
-        row = self.table.rows[name]
-        yield Word(row_label(name))
-        if not (row.times or row.cells):
-            yield Word("not run", "unknown")
-            yield from (Word() for _ in self._columns)
+    def _words(self, name: str) -> Iterator[str]:
+        row, times = self.table.rows[name], self.table.times(name)
+        yield row_label(name)
+        if not (times or row.cells):
+            yield from ("not run", *[""] * len(self._columns))
         else:
             on_leader = "" if row.on_leader is None else f" ({row.on_leader:,})"
-            yield Word("" if name == NO_FAULT else f"{row.times:,}{on_leader}")
-            yield from (_result(row, column) for column in self._columns)
+            yield "" if name == NO_FAULT else f"{times:,}{on_leader}"
+            yield from (self._cell(name, column) for column in self._columns)
         if self.previous is not None:
-            yield Word(_earlier(row, self.previous.rows[name]))
+            yield "" if name in _EFFECTS else _earlier(row, self.previous.rows[name])
+
+    def _cell(self, name: str, column: str) -> str:
+        row, chances = self.table.rows[name], self.table.count(name, column).chances
+        if name in _EFFECTS:
+            return counted(chances, "chance") if column in (ONE_HOLDER, TOKENS) else ""
+        if (cell := row.cells.get(column)) is None:
+            return "not checked"
+        if cell.state is State.NOT_EXERCISED:
+            return "not tested"
+        text = vocabulary.state(cell.state) + "*" * cell.shared
+        if column == SERVES and cell.state is State.HELD and row.outage_s:
+            return f"{text}, {row.outage_s:.1f} s"
+        return f"{text}: {chances:,}" if chances and cell.state is not State.BROKEN else text
 
 
 def _checked(table: FaultTable) -> list[str]:
     return [column for column in COLUMNS if any(row.cells.get(column, Cell()) != Cell() for row in table.rows.values())]
-
-
-def _result(row: Row, column: str) -> Word:
-    if (cell := row.cells.get(column)) is None:
-        return Word("not checked")
-    if cell.state is State.NOT_EXERCISED:
-        return Word("not tested", "unknown")
-    text = vocabulary.state(cell.state) + "*" * cell.shared
-    if column == SERVES and cell.state is State.HELD and row.outage_s:
-        text += f", {row.outage_s:.1f} s"
-    return Word(text, _TONES.get(cell.state, "unknown"))
 
 
 def _earlier(now: Row, before: Row) -> str:

@@ -1,36 +1,35 @@
-"""Renders an audit's HTML report and its in-toto statement, a machine-readable attestation of the result."""
+"""Builds an audit's summary, its page and its in-toto statement, a machine-readable attestation of the result."""
 
 from __future__ import annotations
 
 import platform
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from checker.severity import harm_of
 from cluster.code_identity import Subject
-from fencepost import version, vocabulary
-from fencepost.audit import gaps
+from fencepost import version
+from fencepost.audit.assessment import FAILED, PASSED, WARNED, Assessment
 from fencepost.audit.fault_table import RULES, FaultTable
 from fencepost.audit.overview import Overview
-from fencepost.audit.result import AuditedRun, Result
-from fencepost.audit_folder import SUMS
-from fencepost.command_hints import NAME
-from fencepost.report import bug_entry, templates
-from fencepost.report.bug_entry import BugEntry
+from fencepost.audit_folder import PAGE, SUMS
+from fencepost.command_hints import NAME, command
+from fencepost.output import html
+from fencepost.output.summary import Summary, Table
 from fencepost.report.picture_svg import Drawn
+from fencepost.results import same_bug
+from fencepost.results.bug import Bug
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results import stored_picture
-from fencepost.stored_results import results_of
+from fencepost.runs.results import stored_bugs, stored_picture
 from fencepost.suites.comparison import Change, Row
-from fencepost.suites.summary import Summary
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
 PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"
+_ADVICE = {PASSED: "no release blocker found", WARNED: "review before you ship", FAILED: "not ready to ship"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,13 +40,12 @@ class Audit:
     """
 
     subject: Subject
-    summary: Summary
-    result: Result
+    suite: str
+    assessment: Assessment
     rows: Sequence[Row]
     baseline: str | None
     seed: int
     ran: Sequence[str]
-    untested: Sequence[str]
     #: Whether a violation of availability is only a warning.
     only_safety: bool = False
     #: The stored files that still name the user's home directory.
@@ -55,125 +53,107 @@ class Audit:
     baseline_table: FaultTable | None = None
 
     @property
-    def overview(self) -> Overview:
-        return Overview(self.result.table or FaultTable(), self.baseline_table)
-
-    @property
     def worse(self) -> list[str]:
         return [row.scenario for row in self.rows if row.change is Change.WORSE]
 
-    @property
-    def headline(self) -> str:
-        return self.result.headline(self.subject.release, self._regression)
+    def summary(self, out: Path) -> Summary:
+        """Return the summary of the audit in `out`, with commands for this shell."""
+        summary = self.assessment.summary(self.subject.release)
+        rows = [*summary.rows, *(("Got worse", name) for name in self.worse)]
+        private = {file.name: file for file in self.private}  # each case of a test has the same files
+        rows += (("Note", f"{file} names your home directory") for file in private.values())
+        return replace(
+            summary,
+            facts=[("Tested", "; ".join(self.ran) or "nothing")],
+            bugs=[_with_replay(bug, command(self._replay(bug.folder))) for bug in self._bugs()],
+            tables=[Overview(self.assessment.table or FaultTable(), self.baseline_table).worded(), self._comparison()],
+            rows=rows,
+            footer=[("Report", str(out / PAGE))],
+        )
 
-    @property
-    def title(self) -> str:
-        return self.result.headline(self.subject.release, self._regression, brief=True)
+    def page(self, out: Path) -> str:
+        summary = self.summary(out)
+        published = (bug.folder.resolve().relative_to(out.resolve().parent) for bug in summary.bugs)
+        replays = (shlex.join([NAME, *self._replay(folder)]) for folder in published)
+        summary = replace(
+            summary,
+            severity=_ADVICE[summary.word],
+            facts=[*summary.facts, *self._facts().items()],
+            bugs=list(map(_with_replay, summary.bugs, replays)),
+        )
+        return html.page(summary, out, _picture, "audit.html", earlier=self.assessment.earlier)
 
-    @property
-    def _regression(self) -> str | None:
-        return f"got worse in {len(self.worse)} of {len(self.rows)} scenarios" if self.worse else None
+    def _replay(self, run: Path) -> list[str]:
+        # A run stores no image, so its replay would otherwise test the one that the project names.
+        image = ["--subject", self.subject.name] if self.subject.kind == "image" and self.assessment.tied else []
+        return ["repro", str(RunFolder(run).repro), *image]
 
-    @property
-    def replay_options(self) -> list[str]:
-        """A run stores no image, so without these its replay would test the one that the project names."""
-        return ["--subject", self.subject.name] if self.subject.kind == "image" and self.result.tied else []
+    def _folders(self) -> list[RunFolder]:
+        return [RunFolder(run.entry.folder) for run in self.assessment.runs if run.entry.folder and not run.planted]
 
-    def bugs(self) -> list[tuple[BugEntry, AuditedRun]]:
-        """Return each bug of the audited code once, with a run that shows it."""
-        found: dict[str, tuple[BugEntry, AuditedRun]] = {}
-        for run in self.result.runs:
-            for entry in () if run.planted else _bugs(run, self.replay_options):
-                kinds = {known.diagnosis or known.claim for known, _ in found.values()}
-                # A replay's entry has no ID by which to recognize it.
-                if not (self.result.is_replay(run) and (entry.diagnosis or entry.claim) in kinds):
-                    found.setdefault(entry.id or entry.sentence, (entry, run))
-        return sorted(found.values(), key=lambda pair: not pair[0].safety)
+    def _bugs(self) -> list[Bug]:
+        """Return each bug of the audited code once."""
+        found: list[Bug] = []
+        for folder in self._folders():
+            for bug in stored_bugs.read(folder):
+                if not any(same_bug.across_runs(one.marks, bug.marks, same_id=one.id == bug.id) for one in found):
+                    found.append(bug)
+        return sorted(found, key=lambda bug: not bug.entry.safety)
 
-    @staticmethod
-    def picture(entry: BugEntry, run: AuditedRun) -> Drawn | None:
-        return stored_picture.of(entry, RunFolder(run.repro_of(entry.id).parent)) if entry.is_current else None
+    def _comparison(self) -> Table:
+        rows = [["scenario", "change", "violated before", "now", "bugs"]]
+        for row in self.rows:
+            bugs = "; ".join(f"{state}: {bug.sentence}" for state, listed in row.bugs.items() for bug in listed)
+            rows.append([row.scenario, row.change, row.before.describe(), row.after.describe(), bugs])
+        return Table(f"Compared with {self.baseline}", rows)
 
-    def limits(self) -> list[str]:
-        """Return a line for each cause of violations that the lock does not promise to prevent."""
-        test = self.result.test
-        lines = [
-            vocabulary.plain(f"{limit.reason}: {harm_of(limit.claims[0])}. {vocabulary.capitalized(limit.declared)}")
-            for limit in (test.limits if test else ())
-        ]
-        named = {limit.reason for limit in (test.limits if test else ())}
-        for run in self.result.runs:
-            if run.scope is not None or run.planted:
-                continue
-            for claim, checked in results_of(run.entry.results).claims.items():
-                reasons = [reason for reason in checked.exempted if reason not in named]
-                named.update(reasons)
-                lines += [f"{reason}: exempt from the check '{vocabulary.check(claim)}'" for reason in reasons]
-        return lines
-
-    def doubts(self) -> list[str]:
-        """Return what else weakens the tests' results, such as cases that lacked CPU."""
-        test = self.result.test
-        return [line for line in (test.caveats if test else ()) if not line.startswith(("known limit", "not tested"))]
-
-    def not_tested(self) -> list[str]:
-        listed = gaps.as_one_list(self.untested, self.result.scopes)
-        return [", ".join(listed)] if listed else []
-
-    @property
-    def _adapters(self) -> list[str]:
-        """The adapters through which the runs called the lock. A bug may be theirs, and not the audited code's."""
-        folders = (RunFolder(run.entry.folder) for run in self.result.runs if run.entry.folder and not run.planted)
-        return sorted({str(name) for folder in folders if (name := folder.section("library").get("name"))})
-
-    @property
-    def facts(self) -> Mapping[str, str | None]:
+    def _facts(self) -> Mapping[str, str]:
+        # A bug may be an adapter's, and not the audited code's.
+        adapters = {str(name) for folder in self._folders() if (name := folder.section("library").get("name"))}
         return {
-            "sha256": self.subject.sha256,
-            **({"adapter": ", ".join(self._adapters)} if self._adapters else {}),
+            "sha256": str(self.subject.sha256),
+            "adapter": ", ".join(sorted(adapters)) or "none",
             "baseline": self.baseline or "none",
-            "suite, seed": f"{self.summary.name}, {self.seed}",
-            "runs": str(len(self.summary.entries)),
+            "suite, seed": f"{self.suite}, {self.seed}",
+            "deliberate bugs": str(sum(run.planted for run in self.assessment.runs)),
+            "fails on": "safety only" if self.only_safety else "any violation",
             "Fencepost": version.own(),
             "machine": platform.platform(),
         }
 
-    def page(self) -> str:
-        return templates().get_template("audit.html").render(audit=self)
-
     def statement(self, sums_digest: str) -> dict[str, Any]:
         """Return the in-toto statement. `sums_digest`, the checksum list's digest, ties it to the evidence files."""
+        assessment = self.assessment
+        summary = assessment.summary(self.subject.release)
         return {
             "_type": "https://in-toto.io/Statement/v1",
-            "subject": statement_subjects(self.subject, tied=any(run.tied for run in self.result.runs)),
+            "subject": statement_subjects(self.subject, tied=any(run.tied for run in assessment.runs)),
             "predicateType": PREDICATE,
             "predicate": {
-                **self.result.predicate(),
+                **assessment.predicate(),
                 "configuration": [{"name": SUMS, "digest": {"sha256": sums_digest}}],
-                "headline": self.headline,
+                "headline": f"{summary.news} ({summary.extent})",
                 "faultRules": RULES,
                 "failOn": "safety" if self.only_safety else "any",
                 "ran": list(self.ran),
                 "gotWorse": self.worse,
-                "lessThanBaseline": list(self.result.shortfalls),
-                "earlierBugs": msgspec.to_builtins(self.result.earlier),
-                "distrust": self.result.distrust,
-                "tests": [scope.to_dict() for scope in self.result.scopes],
-                "untested": [*self.untested, *self.result.gaps],
-                "caveats": [f"{entry.name}: {line}" for entry in self.summary.entries for line in entry.caveats],
-                "runs": [run.to_dict() for run in self.result.runs],
+                "lessThanBaseline": list(assessment.shortfalls),
+                "earlierBugs": msgspec.to_builtins(assessment.earlier),
+                "distrust": assessment.distrust,
+                "tests": [scope.to_dict() for scope in assessment.scopes],
+                "untested": [*assessment.in_no_run, *(line for scope in assessment.scopes for line in scope.gaps)],
+                "caveats": [f"{entry.name}: {line}" for entry in assessment.suite.entries for line in entry.caveats],
+                "runs": [run.to_dict() for run in assessment.runs],
             },
         }
 
 
-def _bugs(run: AuditedRun, options: Sequence[str]) -> Iterator[BugEntry]:
-    """Yield a run's stored entries, each with the command that replays it from the audit's parent directory."""
-    if (folder := run.entry.folder) is None:
-        return
-    published = Path(*folder.resolve().parts[-4:])
-    for entry in bug_entry.read(folder):
-        file = published / run.repro_of(entry.id).relative_to(folder)
-        yield entry.shown_with(replay=shlex.join([NAME, "repro", str(file), *options]))
+def _with_replay(bug: Bug, replay: str) -> Bug:
+    return replace(bug, entry=bug.entry.shown_with(replay=replay))
+
+
+def _picture(bug: Bug) -> Drawn | None:
+    return stored_picture.of(bug.entry, RunFolder(bug.folder)) if bug.entry.is_current else None
 
 
 def statement_subjects(subject: Subject, *, tied: bool) -> list[dict[str, Any]]:

@@ -16,13 +16,13 @@ from cluster.code_identity import Subject
 from cluster.errors import PlaceError
 from fencepost import audit_folder
 from fencepost.atomic_files import write_json, write_text
-from fencepost.audit import checksums, gaps, home_paths, signing
+from fencepost.audit import checksums, home_paths, signing, untested
+from fencepost.audit.assessment import Assessment, AuditedRun, table_of
 from fencepost.audit.baseline import Baseline
 from fencepost.audit.bug_replays import BugReplays
 from fencepost.audit.fault_table import FaultTable
 from fencepost.audit.overview import Overview
 from fencepost.audit.report import Audit
-from fencepost.audit.result import AuditedRun, Result, table_of
 from fencepost.exits import UserError
 from fencepost.histories import certificates
 from fencepost.locktest.clusters import upgrades
@@ -36,7 +36,6 @@ from fencepost.suites import comparison, runner, tolerance
 from fencepost.suites import entry_runner as suite
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
-from fencepost.suites.summary import Summary
 from fencepost.terminal_escaping import indented
 
 
@@ -82,16 +81,16 @@ def run(
         server_data.discard_in_store(store)
     runs = _audited(entries, subject, scenarios)
     table = table_of(runs)
-    result = Result(runs, table, _shortfalls(table, after, before) if before else (), replayed.bugs)
+    shortfalls = _shortfalls(table, after, before) if before else ()
+    in_no_run = untested.in_no_run(real, [run.entry for run in runs if not run.planted])
     audit = Audit(
         subject,
-        Summary(suite.title(paths), tuple(entries), tuple(result.distrust)),
-        result,
+        suite.title(paths),
+        Assessment(runs, table, shortfalls, replayed.bugs, in_no_run),
         [replayed.applied_to(row) for row in comparison.compare(before.runs, after)] if before else [],
         before.describe() if before else None,
         seed,
         sorted({f"{one.label} at {one.place}" for one in after if one.label}),
-        _untested(result, scenarios),
         only_safety,
         baseline_table=before.table if before else None,
     )
@@ -147,14 +146,9 @@ def _shortfalls(table: FaultTable, runs: Sequence[index.Run], baseline: Baseline
     return [*Overview(table, baseline.table).shortfalls(), *scenarios]
 
 
-def _untested(result: Result, scenarios: Sequence[tuple[SuiteEntry, Scenario]]) -> list[str]:
-    real = [one.entry for one in result.runs if not one.planted]
-    return gaps.untested([scenario for one, scenario in scenarios if not one.planted], real)
-
-
 def _write(audit: Audit, out: Path, runs: Sequence[index.Run], key: Path | None) -> Audit:
     """Write the page, the certificates and the statement. Return the audit with the files that name the home."""
-    write_text(out / audit_folder.PAGE, audit.page())
+    write_text(out / audit_folder.PAGE, audit.page(out))
     audit = replace(audit, private=home_paths.remove(out))
     for one in runs:
         _certify(RunFolder(out / audit_folder.RUNS / one.folder))

@@ -39,14 +39,10 @@ class Scope:
     total: int
     #: Whether a case that passed lacked CPU.
     starved: bool
-    #: The faults with a case that reached a verdict.
-    exercised: tuple[str, ...] = ()
     #: The kinds of fault that the machine could not inject.
     unsupported: tuple[str, ...] = ()
     #: For a search, how many faults and calls it made. Its cases are only the few periods that it kept.
     searched: str = ""
-    #: The kinds of case that were left out, although other cases of their fault ran.
-    partly_tested: tuple[str, ...] = ()
 
     @staticmethod
     def of(entry: Entry) -> Scope | None:
@@ -55,26 +51,23 @@ class Scope:
             return None
         scenario = StoredRun(RunFolder(entry.folder)).scenario
         cases = [case for case in test.cases if case.fault != BASICS]
-        untried, exercised = _faults(test, cases, scenario)
         scope = Scope(
             entry.name,
             scenario.test.only if scenario.test else (),
             bool(scenario.test and scenario.test.thorough),
             len(cases),
             sum(case.state is State.NOT_EXERCISED for case in cases),
-            untried,
+            _untried(test, cases, scenario),
             tuple(test.unexercised),
             sum(map(len, test.left_out.values())),
             len(test.cases),
             any(case.starved for case in cases),
-            exercised,
             test.unsupported,
-            partly_tested=tuple(test.partly_tested),
         )
         if test.search is None:
             return scope
         untried = tuple(kind for kind in test.not_tested if kind not in test.unsupported)
-        return replace(scope, untried=untried, exercised=tuple(test.search.faults), searched=test.search.tally)
+        return replace(scope, untried=untried, searched=test.search.tally)
 
     @property
     def extent(self) -> str:
@@ -110,18 +103,14 @@ class Scope:
         }
 
 
-def _faults(
-    test: LockTestResult, cases: Sequence[CaseResult], scenario: Scenario
-) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the faults for which no case ran, and those with a case that reached a verdict."""
+def _untried(test: LockTestResult, cases: Sequence[CaseResult], scenario: Scenario) -> tuple[str, ...]:
+    """Return the faults for which no case ran."""
     tried = {case.fault for case in cases}
-    decided = {case.fault for case in cases if case.state in (State.HELD, State.NOT_PROMISED, State.BROKEN)}
     # The table of guarantees has a row for a fault of the cluster only if one of its cases ran.
     faults = dict.fromkeys(
         [*test.guarantees, *test.left_out, *(fault.row for fault in FAULTS if has_cluster(scenario))]
     )
-    untried = tuple(fault for fault in faults if fault not in tried)
-    return untried, tuple(fault for fault in faults if fault in decided and fault not in test.unexercised)
+    return tuple(fault for fault in faults if fault not in tried)
 
 
 def has_cluster(scenario: Scenario) -> bool:

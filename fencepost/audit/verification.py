@@ -24,15 +24,14 @@ from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost import audit_folder
 from fencepost.atomic_files import document
-from fencepost.audit import changed_rules, checksums, gaps, signing, subject_check
+from fencepost.audit import changed_rules, checksums, signing, subject_check
+from fencepost.audit.assessment import FAILED, PASSED, WARNED, Assessment, AuditedRun, table_of
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.audit.fault_table import RULES
-from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result, table_of
 from fencepost.exits import Exit, UserError
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.results.verdict import judged
-from fencepost.results.of_run import caveats
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.results.outcome import Outcome, Status
@@ -176,13 +175,16 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
             table = None if stated.faults is None else table_of(audited, stated.fault_rules)
             if table is not None and stated.faults is not None and stated.fault_rules < RULES:
                 table.as_stated(stated.faults, stated.basic_faults_not_run)
+            if stated.fault_rules < RULES:
                 _add_current_rules(audited, stated, found)
         except (ScenarioError, UserError, msgspec.ValidationError) as problem:
             found.problems.append(f"the table of faults cannot be verified: {problem}")
             return
-        result = Result(audited, table, stated.less_than_baseline, stated.earlier_bugs)
-        derived = result.predicate()
-        _add_result(result, stated, subject, found)
+        of_tests = tuple(f"{run.entry.name}: " for run in audited)
+        in_no_run = [one for one in stated.untested if not one.startswith(of_tests)]
+        assessment = Assessment(audited, table, stated.less_than_baseline, stated.earlier_bugs, in_no_run)
+        derived = assessment.predicate()
+        _add_result(assessment, stated, subject, found)
     predicate = document(folder / audit_folder.STATEMENT)["predicate"]
     found.problems += [
         f"the runs contradict the statement: its {name} is {predicate.get(name)}, but the runs give {value}"
@@ -207,6 +209,7 @@ def _derive_legacy(
         found.problems.append(f"{audit_folder.STATEMENT}: its list of runs is missing")
     found.facts += [("not tested", ", ".join(stated.untested))] if stated.untested else []
     result = _legacy_result(stated, runs, entries, found)
+    found.result = WARNED if result == PASSED else result
     found.facts.append(("result", f"{result}: in this older format, nothing shows that the runs used the release"))
     return result
 
@@ -241,7 +244,6 @@ def _listed_runs(
 
 def _check_earlier_bugs(stated: _Predicate, entries: Mapping[str, Entry], found: Verification) -> None:
     for bug in stated.earlier_bugs:
-        found.facts.append((bug.fate, bug.describe()))
         statuses = {entries[folder].status for folder in bug.runs if folder in entries}
         supported = {Fate.NOT_SEEN}
         if Status.VIOLATION in statuses:
@@ -252,31 +254,12 @@ def _check_earlier_bugs(stated: _Predicate, entries: Mapping[str, Entry], found:
             found.problems.append(f"{bug.id}: the statement says {bug.fate}, but its replays do not show that")
 
 
-def _add_result(result: Result, stated: _Predicate, subject: _Resource, found: Verification) -> None:
-    found.facts += [("planted", run.entry.name) for run in result.runs if run.planted]
-    found.facts += [("open bug", name) for name in result.open_bugs]
-    _add_scope(result, stated, found)
-    found.facts += [("ran less", line) for line in result.shortfalls]
-    found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
-
-
-def _add_caveats(result: Result, found: Verification) -> None:
-    for run in result.runs:
-        # A test is not judged again as a whole, so its caveats are the stored ones.
-        stored = run.scope and run.entry.folder and caveats(document(RunFolder(run.entry.folder).results))
-        lines = (("note", f"{run.entry.name}: {line}") for line in stored or run.entry.caveats)
-        found.facts += [line for line in lines if line not in found.facts]
-
-
-def _add_scope(result: Result, stated: _Predicate, found: Verification) -> None:
-    """Record in `found` what the runs covered, their caveats, and whether the statement claims another scope."""
-    _add_caveats(result, found)
-    found.facts += [("scope", line) for line in result.extent]
-    of_tests = tuple(f"{scope.name}: " for scope in result.scopes)
-    in_no_run = [one for one in stated.untested if not one.startswith(of_tests)]
-    if listed := gaps.as_one_list(in_no_run, result.scopes):
-        found.facts.append(("not tested", ", ".join(listed)))
-    if stated.tests not in (None, [_ListedTest(one.name, one.only, one.cases) for one in result.scopes]):
+def _add_result(assessment: Assessment, stated: _Predicate, subject: _Resource, found: Verification) -> None:
+    summary = replace(assessment.summary(subject.name), lists_children=False)
+    found.facts += [("planted", run.entry.name) for run in assessment.runs if run.planted]
+    found.facts += [(label.lower(), text) for label, text in summary.remarks(verbose=True)]
+    found.facts.append(("result", f"{summary.headline} ({summary.extent})"))
+    if stated.tests not in (None, [_ListedTest(one.name, one.only, one.cases) for one in assessment.scopes]):
         found.problems.append("the runs contradict the statement: their tests have other filters or numbers of cases")
 
 

@@ -6,13 +6,10 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-from rich.text import Text
 from typer.core import TyperGroup
 
-from fencepost import audit_folder
 from fencepost.audit import runner, verification
-from fencepost.audit.result import FAILED, PASSED, STRICT_EXITS, WARNED
-from fencepost.command_hints import command
+from fencepost.audit.assessment import FAILED, PASSED, WARNED
 from fencepost.commands.app import (
     EPILOG,
     FromOption,
@@ -25,12 +22,10 @@ from fencepost.commands.fail_on import ANY, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.output import terminal
-from fencepost.report import bug_entry
 from fencepost.scenario import release_artefacts
-from fencepost.suites import page
 from fencepost.terminal_escaping import indented
 
-_STYLES = {PASSED: "bold green", WARNED: "bold yellow", FAILED: "bold red"}
+_STRICT_EXITS = {PASSED: Exit.VALID, WARNED: Exit.COVERAGE, FAILED: Exit.VIOLATED}
 StrictOption = Annotated[bool, typer.Option("--strict", help="Exit with 0 only for PASSED, and with 3 for WARNED.")]
 
 
@@ -64,7 +59,7 @@ def audit_run(
     hosts: OnHostsOption = None,
     place: ImpliedPlaceOption = None,
     jobs: Annotated[int, typer.Option("--jobs", "-j", min=1, help="Number of parallel runs.")] = 1,
-    seed: Annotated[int, typer.Option(min=0, help="Seed for the suite's random choices.")] = 0,
+    seed: Annotated[int, typer.Option(min=0, help="Seed for the suite and its scenarios.")] = 0,
     key: Annotated[Path | None, typer.Option("--sign", metavar="KEY", help="Sign with this SSH key.")] = None,
     fail_on: Annotated[
         list[str] | None,
@@ -97,32 +92,8 @@ def audit_run(
         keep_data=keep_data,
         hosts=hosts,
     )
-    bug_entry.show(list(terminal.lines(page.summary_of(audit.summary)))[:-1], console)
-    for number, (entry, run) in enumerate(audit.bugs(), 1):
-        report = ("Report", str(out / audit_folder.RUNS / str(run.folder) / "report.html"))
-        replay = command(["repro", str(run.repro_of(entry.id)), *audit.replay_options])
-        bug_entry.show(entry.shown_with(report, replay=replay).lines(f"{number}. "), console)
-    private = {file.name: file for file in audit.private}  # each case of a test has the same files
-    lines = [
-        *(("open bug", name) for name in audit.result.open_bugs),
-        *(("scope", line) for line in audit.result.extent),
-        *(("known limit", line) for line in audit.limits()),
-        *(("not tested", line) for line in audit.not_tested()),
-        *(("ran less", line) for line in audit.result.shortfalls),
-        *((bug.fate, bug.describe()) for bug in audit.result.earlier),
-        *(("warning", f"{file} names your home directory") for file in private.values()),
-        ("what ran", "; ".join(audit.ran) or "nothing"),
-        ("found", audit.summary.headline),
-        ("audit", str(out / audit_folder.PAGE)),
-    ]
-    for label, text in lines:
-        console.print(Text(indented(f"{label:<12}{text}")), soft_wrap=True)
-    console.print(Text("\n".join(["", *audit.overview.lines(), ""])), soft_wrap=True)
-    verdict = Text(indented(f"{audit.result.value}: {audit.title}"), _STYLES[audit.result.value])
-    console.print(verdict, soft_wrap=True)
-    if strict and audit.summary.exit is Exit.VALID:
-        raise Finished(STRICT_EXITS[audit.result.value])
-    raise Finished(audit.summary.exit)
+    terminal.show(audit.summary(out), console)
+    raise Finished(audit.assessment.result.exit if strict else audit.assessment.suite.exit)
 
 
 @audit_app.command("verify")
@@ -146,11 +117,11 @@ def audit_verify(
         raise UserError("--signers and --identity must be given together")
     found = verification.verify(folder, signers, identity, subject)
     for label, text in [*found.facts, *(("problem", problem) for problem in found.problems)]:
-        print(indented(f"{label:<12}{text}"))
+        print(indented(f"{label:<11} {text}"))
     state = "does not verify" if found.problems else "intact, signed" if found.signed else "intact, not signed"
     if strict and not found.problems:
         state += f", {found.result}"
     print(indented(f"{folder}: {state}" + (f"; but {found.mismatch}" if found.mismatch else "")))
     if found.problems or found.mismatch:
         raise Finished(Exit.VIOLATED)
-    raise Finished(STRICT_EXITS[found.result] if strict else Exit.VALID)
+    raise Finished(_STRICT_EXITS[found.result] if strict else Exit.VALID)

@@ -17,6 +17,8 @@ from fencepost.results.result import Result
 
 #: The lines that a brief summary has for each kind of gap.
 LISTED_MAX = 5
+#: A command's own table with this title replaces the usual one.
+CHANCES = "Chances that a bug had"
 
 
 class Table(NamedTuple):
@@ -77,8 +79,9 @@ class Summary:
 
     def all_tables(self) -> list[Table]:
         chances = ChanceTable(self.result.all_chances)
-        tables = [*self.tables, Table("Chances that a bug had", [chances.headings, *chances.rows], chances.notes)]
-        return [table for table in tables if len(table.rows) > 1]
+        tables = {table.title: table for table in self.tables}
+        tables.setdefault(CHANCES, Table(CHANCES, [chances.headings, *chances.rows], chances.notes))
+        return [table for table in tables.values() if len(table.rows) > 1]
 
     def remarks(self, *, verbose: bool = False) -> list[Row]:
         """Return what the reader must know besides the bugs, the gravest last."""

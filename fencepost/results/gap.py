@@ -18,6 +18,8 @@ class Kind(Enum):
     KNOWN_LIMIT = "Known limit", Exit.VALID
     SKIPPED = "Skipped", Exit.VALID
     NOT_TESTED = "Not tested", Exit.VALID
+    #: An audit's runs ended as expected, but do not show that the release may ship.
+    WARNING = "Warning", Exit.COVERAGE
     #: What a pass requires did not happen.
     TOO_LITTLE = "Too little tested", Exit.COVERAGE
     #: The evidence allows both a violation and a pass.

@@ -1,13 +1,13 @@
 suite: release
 description: >-
-  An audit of lockd's Docker image in about four minutes: kills, partitions, pauses, power failures, clock faults and
+  An audit of lockd's Docker image in about four minutes: kills, partitions, pauses, power failures, clock jumps and
   queues of waiters, and a deliberate bug that must be found.
 scenarios:
   - {scenario: mutex-kills, place: docker}
   - {scenario: mutex-partitions, place: docker}
   - {scenario: guarded-resource-pauses, place: docker}
   - {scenario: power-loss, place: docker}
-  - {scenario: stale-leader-read, place: docker, nodes: 3}
+  - {scenario: wall-clock-step, place: docker}
   - {scenario: waiter-queues, place: docker}
 planted:
   - {scenario: every-node-grants, place: docker}

@@ -9,8 +9,8 @@ import pytest
 import checker
 from checker.promises import EVERYTHING
 from cluster.mutants import MUTANTS
+from fencepost.audit.assessment import Assessment, AuditedRun
 from fencepost.audit.fault_table import FaultTable
-from fencepost.audit.result import AuditedRun, Result
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
@@ -45,7 +45,7 @@ def audited(folder, events, results):
     run.history.write_bytes(msgspec.json.Encoder().encode_lines(events))
     run.results.write_text(json.dumps(results.to_dict()))
     entry = Entry(Path(), "suite", Status.PASSED if results.exit_code == 0 else Status.UNKNOWN)
-    return Result([AuditedRun(entry, planted=False, tied=True)], FaultTable([run])).value
+    return Assessment([AuditedRun(entry, planted=False, tied=True)], FaultTable([run])).value
 
 
 def simulated(folder, text):

@@ -80,7 +80,7 @@ def test_a_search_counts_the_faults_of_the_periods_that_it_deleted(tmp_path, kep
     period = CaseResult("period", "faults", "", kept, guarantees={"mutual-exclusion": kept})
     test = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search)
     table = table_of(test, tmp_path)
-    assert [word.text for word in Overview(table).rows[0]] == ["node kills", "41", shown]
+    assert Overview(table).worded().rows[1] == ["node kills", "41", shown]
     assert "node kills" in table.missing()
     assert list(FaultTable([RunFolder(tmp_path)], rules=1).missing()) == ["partitions", "node pauses"]
 

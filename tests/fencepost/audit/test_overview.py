@@ -10,17 +10,15 @@ import msgspec
 import pytest
 
 from cluster.code_identity import Subject
-from fencepost.audit import gaps
+from fencepost.audit import untested
+from fencepost.audit.assessment import Assessment, AuditedRun
 from fencepost.audit.report import Audit
-from fencepost.audit.result import AuditedRun, Result
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.report import bug_entry
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import load
-from fencepost.suites.summary import Summary
-from nemesis.kinds import KINDS
 
 EXCLUSION = "mutual-exclusion"
 
@@ -37,51 +35,45 @@ def audit_of(run: Path, *failures: Failure) -> Audit:
     (run / "test.json").write_bytes(msgspec.json.encode(test))
     results = json.loads(json.dumps(merged(test, []).to_dict())) | {"run": {"folder": str(run)}}
     entry = Entry(run, "night", Status.VIOLATION if failures else Status.PASSED, results=results)
-    result = Result([AuditedRun.of(entry, "", planted=False)])
-    return Audit(Subject("wheel", "lease"), Summary("night", (entry,)), result, [], None, 0, [], [])
+    result = Assessment([AuditedRun.of(entry, "", planted=False)])
+    return Audit(Subject("wheel", "lease"), "night", result, [], None, 0, [])
 
 
 def test_a_known_limit_is_listed_once_however_many_faults_showed_it(tmp_path):
     audit = audit_of(tmp_path)
-    (limit,) = audit.limits()
-    assert limit in audit.page()
-    assert EXCLUSION not in audit.page() + str(audit.statement("")["predicate"]["caveats"])
+    assert audit.page(tmp_path).count("holder paused or cut off") == 1
+    assert EXCLUSION not in audit.page(tmp_path) + str(audit.statement("")["predicate"]["caveats"])
 
 
 def test_the_page_names_the_adapter_above_the_result(tmp_path):
     audit = audit_of(tmp_path)
     (tmp_path / "versions.json").write_text(json.dumps({"library": {"name": "billing_lock"}}))
-    assert "billing_lock" in audit.page().partition("<main>")[0]
+    assert "billing_lock" in audit.page(tmp_path).partition("<main>")[0]
 
 
 def test_a_bug_is_shown_as_it_was_stored_with_the_replay_of_its_case(tmp_path):
     run = tmp_path / "audit/runs/night/now"
     audit = audit_of(run, Failure(EXCLUSION, None, "", "", ("late",), "cases/late.2", id="f1"))
-    bug_entry.write(run, [bug_entry.BugEntry(EXCLUSION, "Two <holders>", "f1", ("lease.py:58",), fix="compare first")])
+    (case := run / "cases/late.2").mkdir(parents=True)
+    bug_entry.write(case, [bug_entry.BugEntry(EXCLUSION, "Two <holders>", "f1", ("lease.py:58",), fix="compare first")])
     for text in ("Two &lt;holders&gt;", "lease.py:58", "compare first", "audit/runs/night/now/cases/late.2/repro.yaml"):
-        assert text in audit.page()
-    tied = Result([replace(audit.result.runs[0], tied=True)])
-    assert "repro.yaml --subject lock:1.0" in replace(audit, subject=Subject("image", "lock:1.0"), result=tied).page()
+        assert text in audit.page(tmp_path / "audit")
+    tied = Assessment([replace(audit.assessment.runs[0], tied=True)])
+    assert "repro.yaml --subject lock:1.0" in replace(
+        audit, subject=Subject("image", "lock:1.0"), assessment=tied
+    ).page(tmp_path)
 
 
 @pytest.mark.parametrize(("library", "clustered"), [("redis-py", False), ("etcd3gw", True)])
 def test_a_fault_is_untested_only_if_it_applies_and_nothing_alike_took_effect(
     library, clustered, tmp_path, monkeypatch
 ):
-    monkeypatch.setattr(gaps, "_injected_kinds", lambda _: {"drop-reply", "client-disconnect", "kill"})
+    monkeypatch.setattr(untested, "_injected_kinds", lambda _: {"drop-reply", "client-disconnect", "kill"})
     (tmp_path / "test.yaml").write_text(f"library: {library}\ntest: {{}}\n")
-    untested = gaps.untested([load(tmp_path / "test.yaml")], [Entry(tmp_path, "night", Status.PASSED)])
-    assert not {"the fault lose-reply", "the fault client-partition", "server kills"} & set(untested)
-    assert {"the fault client-pause", "server pauses"} <= set(untested)
-    assert any("partitions" in gap for gap in untested) is clustered
-
-
-def test_what_was_not_tested_is_one_list_without_repeats(tmp_path):
-    [scope] = audit_of(tmp_path).result.scopes
-    scope = replace(scope, untried=("node paused", "client killed", "failover", "contention"))
-    in_no_run = ["server pauses", "the fault client-kill"]
-    assert gaps.as_one_list(in_no_run, [scope]) == [*in_no_run, "failover", "contention"]
-    assert set(gaps._KIND_OF_ROW.values()) <= set(KINDS)
+    missed = untested.in_no_run([load(tmp_path / "test.yaml")], [Entry(tmp_path, "night", Status.PASSED)])
+    assert not {"the fault lose-reply", "the fault client-partition", "server kills"} & set(missed)
+    assert {"the fault client-pause", "server pauses"} <= set(missed)
+    assert any("partitions" in gap for gap in missed) is clustered
 
 
 def test_basic_use_that_was_not_selected_is_no_skipped_check(tmp_path):

@@ -8,8 +8,7 @@ import json
 import msgspec
 import pytest
 
-from fencepost.audit import gaps
-from fencepost.audit.result import AuditedRun, Result
+from fencepost.audit.assessment import Assessment, AuditedRun
 from fencepost.locktest.clusters import faults
 from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
 from fencepost.runs.results.outcome import Status
@@ -61,9 +60,7 @@ def test_the_filter_and_the_untried_faults_are_in_the_page_the_statement_and_ver
     for text in (html.unescape((tmp_path / "audit/audit.html").read_text()), verified.stdout):
         for fact in ("filtered to kill", f"{len(ran)} case", "client-pause"):
             assert fact in text
-        # One list names each either as a row or by its kind of fault.
-        for row in scope["faultsNotTried"]:
-            assert row in text or gaps._is_among(row, statement["predicate"]["untested"])
+        assert all(row in text for row in scope["faultsNotTried"])
         assert "drop-reply" in text
 
     scope["filter"] = []
@@ -82,9 +79,9 @@ def test_a_filtered_test_of_a_cluster_names_the_faults_of_nodes_too(tmp_path):
     test = LockTestResult("client", "a, b, c", "valid", 0, 1.0, str(tmp_path), rows, [], [], [], {}, cases)
     (tmp_path / "test.json").write_bytes(msgspec.json.encode(test))
     entry = Entry(tmp_path, "short", Status.PASSED, results={"run": {"folder": str(tmp_path)}})
-    result = Result([AuditedRun.of(entry, "", planted=False)])
+    result = Assessment([AuditedRun.of(entry, "", planted=False)])
     (scope,) = result.scopes
     assert (scope.only, scope.cases) == (("cluster.isolate",), 1)
     assert {"reply lost", faults.PAUSED} <= set(scope.untried)
     assert faults.ISOLATED not in scope.untried
-    assert "filtered" in result.headline("mylock")
+    assert "filtered" in result.summary("mylock").extent

@@ -162,6 +162,6 @@ def test_an_image_is_recognized_by_its_registry_digest_but_not_by_its_tag(good):
 def test_a_bug_is_printed_once(tmp_path, scenario):
     (tmp_path / "load.yaml").write_text(scenario)
     done = fencepost("audit", tmp_path / "load.yaml", "--subject", LOCKD, "--out", tmp_path / "audit")
-    progress, _, summary = done.stdout.partition("\nsuite ")
+    progress, _, summary = done.stdout.rpartition("\nTested: ")
     assert (done.returncode, summary.count("When: ")) == (1, 1), done.stdout
     assert not [words for words in ("When: ", "\nverdict ") if words in progress]

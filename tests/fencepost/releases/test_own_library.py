@@ -125,8 +125,8 @@ def test_an_open_bug_in_a_folder_is_not_a_plain_pass(broken, tmp_path):
     expecting = SCENARIO.replace("checks: [mutual-exclusion]", "expect: {invalid: [mutual-exclusion]}")
     (broken / "chaos/open.yaml").write_text(expecting)
     output = run(0, "audit", "chaos/open.yaml", "--subject", ".", "--out", tmp_path, cwd=broken)
-    assert "latch 1.1 showed 1 known open bug" in output
-    assert "server kills" in output.partition("not tested")[2]
+    assert "WARNED: latch 1.1" in output
+    assert "server kills" in " ".join(output.split()).partition("Not tested")[2]
     predicate = json.loads((tmp_path / "statement.json").read_text())["predicate"]
     assert (predicate["result"], predicate["openBugs"], predicate["passedTests"]) == ("WARNED", ["open"], [])
     assert "server kills" in predicate["untested"]

@@ -7,8 +7,8 @@ import pytest
 
 from checker import Verdict
 from fencepost import api
-from fencepost.audit import gaps
-from fencepost.audit.result import AuditedRun, Result
+from fencepost.audit import untested
+from fencepost.audit.assessment import Assessment, AuditedRun
 from fencepost.audit.scope import Scope
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
@@ -48,11 +48,11 @@ def stored(folder, status, *cases, failures=(), **more):
 )
 def test_every_last_line_has_the_news_the_caveats_and_the_count(tmp_path, status, cases, more, value):
     test, entry = stored(tmp_path / "mine/1", status, *cases, **more)
-    audit = Result([replace(AuditedRun.of(entry, "", planted=False), tied=True)])
+    audit = Assessment([replace(AuditedRun.of(entry, "", planted=False), tied=True)])
     run = api.Result(Verdict.VALID, merged(test, []), True, None, 0, 0, entry.folder)
     assert (audit.value, bool([*test.caveats])) == (value, bool(cases or more))
-    assert (", but " in audit.headline("mine", brief=True)) == (value == "WARNED")
-    for line in (Summary("suite", (entry,)).headline, audit.headline("mine"), run.summary):
+    assert (", but " in audit.summary("mine").news) == (value == "WARNED")
+    for line in (Summary("suite", (entry,)).headline, run.summary):
         assert [part for part in (test.news, *test.caveats, f"{len(test.cases)} cases") if part not in line] == []
 
 
@@ -80,5 +80,5 @@ def test_a_fault_that_one_search_missed_is_not_called_untested(tmp_path):
 def test_an_audit_counts_the_faults_of_the_periods_that_a_search_deleted(tmp_path):
     entry = searched(tmp_path / "fuzz/1", ["kill"], ["pause"])
     scope = Scope.of(entry)
-    assert (scope.exercised, scope.untried, "500 calls" in scope.extent) == (("kill",), ("pause",), True)
-    assert gaps._injected_kinds(entry) == {"kill"}
+    assert (scope.untried, "500 calls" in scope.extent) == (("pause",), True)
+    assert untested._injected_kinds(entry) == {"kill"}

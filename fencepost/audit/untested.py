@@ -13,7 +13,7 @@ from checker.history import HistoryError, read_events
 from checker.timeline import Timeline
 from checker.verdict import Verdict
 from fencepost import vocabulary
-from fencepost.audit.scope import Scope, has_cluster
+from fencepost.audit.scope import has_cluster
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
@@ -24,36 +24,9 @@ from nemesis import kinds
 
 #: Kinds that do the same to a client, and differ only in whether they are aimed at it or at its server.
 _ALIKE = [{name, kind.alike} for name, kind in kinds.KINDS.items() if kind.alike is not None]
-#: The kind of fault behind each row of a test that has only one.
-_KIND_OF_ROW = {
-    "reply lost": "drop-reply",
-    "request lost": "drop-request",
-    "reply delayed": "hold-reply",
-    "reply stalled": "hold-reply",
-    "request delayed": "hold-request",
-    "error reply": "error-reply",
-    "killed at a request": "client-kill",
-    "client killed": "client-kill",
-    "paused at a request": "client-pause",
-    "client paused": "client-pause",
-    "client disconnected": "client-disconnect",
-    "client clock jumps": "client-clock",
-    "server restart": "kill",
-    "failover": "kill",
-    "graceful restart": "stop",
-    "server clock jumps": "clock",
-    "node isolated": "partition",
-    "clients split": "partition",
-    "node paused": "pause",
-    "node slow": "delay",
-    "power failure": "power-cut",
-    "disk stalled": "disk-stall",
-    "leadership moved": "transfer",
-    "member removed": "membership",
-}
 
 
-def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
+def in_no_run(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
     """Return the applicable claims that got no verdict in any run, and the faults that never took effect.
 
     A group of faults is named as a whole if none of its kinds took effect.
@@ -78,23 +51,6 @@ def _missed_faults(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> l
         *sorted(GROUPS[group].title for group in {group for group, _ in faults} - injected),
         *(f"the fault {kind}" for kind in sorted(missed)),
     ]
-
-
-def as_one_list(in_no_run: Sequence[str], scopes: Sequence[Scope]) -> list[str]:
-    """Return what no run tested, in words, and then what only the tests' own lists add to that."""
-    listed = list(map(in_words, in_no_run))
-    for scope in scopes:
-        rows = (row for row in (*scope.untried, *scope.unexercised) if not _is_among(row, in_no_run))
-        unsupported = (f"{row} (not possible on this machine)" for row in scope.unsupported)
-        where = f" in {scope.name}" if len(scopes) > 1 else ""
-        listed += (row + where for row in (*rows, *scope.partly_tested, *unsupported))
-    return list(dict.fromkeys(listed))
-
-
-def _is_among(row: str, in_no_run: Sequence[str]) -> bool:
-    kind = _KIND_OF_ROW.get(row, row)  # a search lists kinds
-    groups = (GROUPS[group].title for group, names in FAULT_KINDS.items() if kind in names)
-    return not {f"the fault {kind}", *groups}.isdisjoint(in_no_run)
 
 
 def in_words(gap: str) -> str:
