@@ -35,7 +35,7 @@ class ChanceTable:
     @property
     def notes(self) -> list[str]:
         counts = (count for fault in self._faults.values() for count in fault.guarantees.values())
-        legend = ["A chance is a call whose wrong answer would have been reported."]
+        legend = ["A chance is a call across a fault whose wrong answer would have been reported."]
         if any(count.blind for count in counts):
             legend.append("Blind calls are further ones, whose wrong answer would have been exempt.")
         return legend

@@ -16,3 +16,7 @@ def of_test(test, *, verbose=False):
 
 def of_suite(suite, found=None):
     return "\n".join(terminal.lines(page.summary_of(suite, found)))
+
+
+def unwrapped(text):
+    return " ".join(text.split())

@@ -6,11 +6,12 @@ from collections import Counter
 from collections.abc import Sequence
 
 from checker import COVERAGE, Finding, Results, Verdict
+from checker.run_warnings import message_kind
 from checker.verdict import BELOW_FLOOR, ClaimResult
 from fencepost.exits import Exit, worst
 from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
 from fencepost.locktest.results.verdict import judged
-from fencepost.results.gap import Gap
+from fencepost.results.gap import Gap, Kind
 
 _VERDICTS = {State.BROKEN: Verdict.INVALID, State.UNKNOWN: Verdict.UNKNOWN, State.HELD: Verdict.VALID}
 _NOT_ADDITIVE = ("nodes_with_clients", "fault_kinds")
@@ -28,7 +29,8 @@ def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
     for run in runs:
         operations.update(run.operations)
         coverage.update({name: count for name, count in run.coverage.items() if name not in _NOT_ADDITIVE})
-    warnings = (*test.caveats, *test.advice)
+    gaps = (gap for part in judged(test).walk() for gap in part.gaps if gap.kind is not Kind.DETAIL)
+    warnings = tuple({message_kind(gap.reason): str(gap) for gap in gaps}.values())
     seconds = sum(run.seconds for run in runs)
     return Results(claims, dict(operations), dict(coverage), seconds, warnings, chances=test.chances)
 

@@ -184,11 +184,6 @@ class LockTestResult(msgspec.Struct, frozen=True):
         return "; ".join([worst, *others, *crashed, *(one.headline for one in self.failures if one.promise)])
 
     @property
-    def advice(self) -> list[str]:
-        """The notes that call for a change, or weaken the result."""
-        return [note for note in self.notes if note not in self.asides]
-
-    @property
     def suspicion(self) -> str | None:
         """The worst open doubt about safety, in words."""
         doubted = (one for case in self.runs for one in (*case.unconfirmed, *case.doubts) if severity.is_safety(one))

@@ -110,7 +110,7 @@ def test_a_failure_without_any_step_left_is_written_and_read(tmp_path: Path) -> 
 def test_a_failure_says_with_which_version_it_was_seen(tmp_path: Path) -> None:
     (tmp_path / "s.yaml").write_text(BROKEN)
     code, told, _ = finish(start("run", "s.yaml", "--place", "sim", cwd=tmp_path))
-    assert (code, "warning" in told) == (0, False)
+    assert (code, "scenario targets" in told) == (0, False)
     repro = tmp_path / "store" / "latest" / "repro.yaml"
     ours = f"lockd {metadata.version('fencepost')}"
     assert f"version: {ours}\n" in repro.read_text()

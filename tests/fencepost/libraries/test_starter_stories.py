@@ -25,7 +25,8 @@ def written(folder, *words):
 @pytest.mark.parametrize("story", first_quick(list(STORIES), 1))
 def test_without_an_adapter_each_story_happens_to_lockd(story, tmp_path):
     done = fencepost("run", written(tmp_path, story)[story], cwd=tmp_path)
-    assert (done.returncode, "warning" in done.stdout) == (0, False), done.stdout
+    warnings = json.loads((tmp_path / "store/latest/results.json").read_text())["warnings"]
+    assert (done.returncode, warnings) == (0, []), done.stdout
 
 
 MUTANTS = [

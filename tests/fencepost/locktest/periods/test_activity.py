@@ -65,7 +65,7 @@ def test_every_format_has_the_faults_and_the_page_has_the_plots(tmp_path):
     assert all(
         "3.0 s" in text for text in (page, markdown.page(summary.of(result, drawn=True)), printed.of_test(result))
     )
-    assert re.findall("<h2>(.*?)</h2>", page) == ["Calls and faults over time"]  # no card is empty
+    assert re.findall("<h2>(.*?)</h2>", page) == ["Calls and faults over time", "Faults"]  # no card is empty
     assert len(re.findall(r'<path d="M[^"]*L', page)) == 4
 
 
