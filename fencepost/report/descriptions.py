@@ -1,7 +1,6 @@
 """Describes a violation. The terminal, `issue.md`, the report, findings, `explain` and pytest all show this entry.
 
-An entry has two sources. Its `Conclusions` come from the rules of `diagnosis`: `run_entries` applies them to a single
-run, and a test to all runs that show one bug. Its evidence comes from one run, by the same rules for every bug.
+An entry has two sources. Its `Conclusions` come from `diagnosis.conclusions`, and its evidence from one run.
 """
 
 from __future__ import annotations
@@ -20,10 +19,10 @@ from checker.timeline import NANOSECONDS
 from cluster.wire.log import Record
 from fencepost import vocabulary
 from fencepost.diagnosis import culprit, facts, mistakes, source_lines
-from fencepost.diagnosis.blame import Blame
-from fencepost.diagnosis.clusters import Diagnosis, wording
+from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.incident import is_failure
+from fencepost.diagnosis.conclusions import Conclusions
 from fencepost.diagnosis.facts import outage
 from fencepost.diagnosis.first_violations import has_time, shown_at
 from fencepost.report import bug_entry, missing_calls, node_logs, phrases, request_diagram
@@ -51,26 +50,6 @@ class Recorded:
             by_key.setdefault(call.key, []).append(call)
         history = History(self.view.events, self.view.operations, by_key)
         return Cluster.at(self.finding, history, self.view.options.promises)
-
-
-@dataclass(frozen=True, slots=True)
-class Conclusions:
-    """What the rules make of a violation. Without a `sentence` or a `when`, the run's own words are used.
-
-    `seen`, `hint` and `shown_as` are those of an observation. `suspects` are the history indexes of calls that must be
-    shown, beside the one to which the `blame` points.
-    """
-
-    sentence: str = ""
-    when: str | None = None
-    where: tuple[str, ...] = ()
-    mistake: mistakes.Mistake | None = None
-    diagnosis: Diagnosis | None = None
-    seen: str = ""
-    hint: str = ""
-    shown_as: str | None = None
-    blame: Blame | None = None
-    suspects: tuple[int, ...] = ()
 
 
 def describe(claim: str, found: Conclusions, run: Recorded | None, *, drawn: bool = True) -> BugEntry:

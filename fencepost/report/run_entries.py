@@ -1,4 +1,4 @@
-"""Diagnoses a violation in a single run. Only the clients of a script are traced, and so give a line."""
+"""Makes the entry of a violation in a single run. Only the clients of a script are traced, and so give a line."""
 
 from __future__ import annotations
 
@@ -8,16 +8,15 @@ from pathlib import Path
 
 from checker import Finding, History, Promises
 from checker.history import Event
-from checker.operations import is_answered
 from checker.timeline import Timeline
 from cluster.wire.log import Record
 from fencepost import vocabulary
-from fencepost.diagnosis import clusters, mistakes, observations, source_lines
+from fencepost.diagnosis import clusters, mistakes
 from fencepost.diagnosis.blame import Blame, start_of
-from fencepost.diagnosis.client_traces import Traces
+from fencepost.diagnosis.conclusions import conclude
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
-from fencepost.report.descriptions import Conclusions, Recorded, describe
+from fencepost.report.descriptions import Recorded, describe
 
 
 class LibraryRun:
@@ -62,43 +61,25 @@ def entry_of(
     `root` is the adapter's directory if the run is a script of a library. Its clients may have been traced. `suspects`
     are the history indexes of further calls to show.
     """
-    found = replace(_of_client(run, root), suspects=tuple(suspects))
-    has_only_a_line = bool(found.where) and found.mistake is None
-    # A bare history does not say whether its calls went to the nodes that it names.
-    if run.folder is not None and not (has_only_a_line or mistakes.blames_client(found.mistake)):
-        cluster = run.cluster
-        replies = run.wire if run.folder.section("library") else None
-        diagnosis = clusters.diagnose(run.finding, cluster.history, cluster.promises, experiment, replies=replies)
-        found = replace(found, diagnosis=diagnosis)
-    return describe(run.finding.claim, found, run)
-
-
-def _of_client(run: Recorded, root: Path | None) -> Conclusions:
-    """Return what the requests and the traces show. In a script, unlike in a random run, every fault is relevant."""
-    finding, folder = run.finding, run.folder
-    found = Conclusions(hint=finding.details.advice)
-    if root is None and not run.wire:
-        return found
-    library = LibraryRun(run.view.events, run.wire, run.view.options.promises)
-    on_files = folder is not None and folder.section("system").get("name") == "files"
-    blame = library.blame(finding) if root is None else library.blame_of_script(finding, on_files=on_files)
-    if blame is None:
-        return found
-    if (mistake := mistakes.recognize(blame)) is not None:
-        found = Conclusions(mistake=mistake, blame=blame)
-        if blame.request is not None and blame.call is not None and mistake.name not in mistakes.OF_DESIGN:
-            found = replace(found, where=(vocabulary.plain(f"{blame.request.label} in {blame.call.f}"),))
-    if root is None or folder is None:
-        return found
-    traces = Traces(folder)
-    line = source_lines.find(blame, traces)
-    subject = folder.subject()
-    if line is not None and subject is not None and subject.kind in ("image", "server"):
-        # A line that only sent a request says nothing against its client, if the server may be at fault.
-        line = line if mistake is not None or line.telling or not is_answered(blame.cited[-1]) else None
-    if line is not None:
-        found = replace(found, where=bug_entry.where(source_lines.describe(line, blame, traces, root)))
-    if mistake is not None:
-        return found
-    observed = (line and line.observed) or observations.observe(blame)
-    return replace(found, blame=blame, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as)
+    finding, folder, cluster = run.finding, run.folder, run.cluster
+    blame = None
+    if root is not None or run.wire:
+        library = LibraryRun(run.view.events, run.wire, cluster.promises)
+        on_files = folder is not None and folder.section("system").get("name") == "files"
+        blame = library.blame(finding) if root is None else library.blame_of_script(finding, on_files=on_files)
+    found = conclude(
+        finding,
+        cluster.history,
+        cluster.promises,
+        blame,
+        script=(folder, root) if folder and root else None,
+        replies=run.wire if folder and folder.section("library") else None,
+        experiment=experiment,
+    )
+    if folder is None:  # a bare history does not say whether its calls went to the nodes that it names
+        found = replace(found, diagnosis=None)
+    if found.source is not None:
+        found = replace(found, where=bug_entry.where(found.source))
+    elif found.mistake and found.at_request and blame and blame.request and blame.call:
+        found = replace(found, where=(vocabulary.plain(f"{blame.request.label} in {blame.call.f}"),))
+    return describe(finding.claim, replace(found, suspects=tuple(suspects)), run)

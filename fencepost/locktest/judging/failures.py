@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -15,9 +15,10 @@ from checker import Finding
 from checker.error_reasons import Reason
 from checker.run_warnings import message_kind
 from cluster.wire.fallback_decoder import UNLABELLED
-from fencepost.diagnosis import clusters, culprit, facts, mistakes, observations, source_lines
+from fencepost.diagnosis import clusters, facts, mistakes, observations
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.client_traces import Traces
+from fencepost.diagnosis.conclusions import conclude
 from fencepost.diagnosis.first_violations import in_order
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, RARE
 from fencepost.locktest.cases.case_scenario import Cause
@@ -61,8 +62,7 @@ def of_check(check: BasicCheck, log: RunLog, folder: Path, root: Path) -> Found:
     attempt = log.repeated_checks.get(answer.tried)
     if attempt is not None and (finding := _violation_of(attempt, answer.claim)) is not None:
         blame = root_causes.blame_of(attempt, finding)
-        failure = replace(failure, folder=attempt.relative_to(folder), mistake=mistakes.recognize(blame))
-        failure, _ = _diagnosed(failure, blame, Traces(attempt.outcome.folder), root)
+        failure, _ = _diagnosed(replace(failure, folder=attempt.relative_to(folder)), attempt, blame, root)
         failure = replace(failure, marks=failure_marks.of_failure(failure, blame, [attempt]))
     cause = Cause(answer.claim, check.name, faultless=True)
     return Found(failure, cause, check.confirmed, trigger, _clues(failure, cause, faultless=True))
@@ -83,7 +83,6 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
     attempt = example.attempt
     finding = _finding_of(cause, example)
     blame = root_causes.blame_of(attempt, finding)
-    traces = Traces(attempt.outcome.folder)
     request = f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt)
     is_innocent = blame.suspected_release is not None and blame.foreign_release is None
     failure = Failure(
@@ -99,30 +98,21 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
         cited=tuple(call.index for call in finding.operations),
         repeatable=failure_marks.is_repeatable(cause, example, runs),
     )
-    failure, telling_line = _diagnosed(failure, blame, traces, root)
+    used_cluster = bool(example.earlier) or cause.fault == RANDOM
+    failure, telling_line = _diagnosed(failure, attempt, blame, root, used_cluster=used_cluster)
     marks = failure_marks.of_cause(cause, failure, blame, [example, *runs], telling=telling_line is not None)
-    diagnosis = _of_cluster(failure, attempt, blame, used_cluster=bool(example.earlier) or cause.fault == RANDOM)
     if cause.fault and cause.safety and not mistakes.blames_client(failure.mistake):
-        marks += failure_marks.of_diagnosis(attempt, finding, diagnosis)
-    failure = replace(failure, marks=marks, diagnosis=diagnosis)
+        marks += failure_marks.of_diagnosis(attempt, finding, failure.diagnosis)
+    failure = replace(failure, marks=marks)
     if example.earlier:  # no fresh cluster has shown it
         failure = replace(failure, rows=(("After", f"{', '.join(example.earlier)}, on the same cluster"),))
     if blame.request is not None:
         labels.add(blame.request.label)
-        failure = _with_command(failure, blame.request.label, traces.label(blame.request))
+        failure = _with_command(failure, blame.request.label, Traces(attempt.outcome.folder).label(blame.request))
 
     clues = _with_run_clues(_clues(failure, cause, faultless=faultless), runs, blame)
     clues = dataclasses.replace(clues, requests=frozenset(labels), telling_line=telling_line)
     return Found(failure, cause, confirmation.is_confirmed(log, cause), trigger, clues, runs)
-
-
-def _of_cluster(failure: Failure, attempt: Attempt, blame: Blame, *, used_cluster: bool) -> clusters.Diagnosis | None:
-    """Return what went wrong in the cluster, unless the client's code is to blame."""
-    if failure.source is not None or mistakes.blames_client(failure.mistake):
-        return None
-    history, replies = attempt.evidence.history, blame.wire if attempt.case.scenario.library else None
-    diagnosis = clusters.diagnose(blame.finding, history, attempt.promises, used_cluster=used_cluster, replies=replies)
-    return facts.stored_in(diagnosis, blame.finding, blame.history, attempt.promises)
 
 
 def cluster_diagnosis(attempt: Attempt, finding: Finding) -> clusters.Diagnosis | None:
@@ -219,24 +209,23 @@ def _mistake_elsewhere(cause: Cause, runs: Sequence[Run], blame: Blame) -> mista
 
 
 def _diagnosed(
-    failure: Failure, blame: Blame, traces: Traces, root: Path
-) -> tuple[Failure, tuple[str, int, str] | None]:
-    """Return the failure with its source and with what its run shows, and the line at fault if that is telling."""
-    line = source_lines.find(blame, traces)
-    if line is None:
-        return _observed(failure, blame, None), None
-    failure = replace(failure, source=source_lines.describe(line, blame, traces, root))
-    return _observed(failure, blame, line), line.entry.frames[0] if line.telling else None
-
-
-def _observed(failure: Failure, blame: Blame, line: source_lines.Line | None) -> Failure:
-    """Return the failure with what its run shows. A trace shows more than the requests do."""
-    if failure.mistake is not None:
-        return replace(failure, at_request=failure.mistake.name not in (*mistakes.OF_DESIGN, mistakes.UNWRITTEN))
-    observed = (line and line.observed) or observations.observe(blame)
-    blamed = culprit.find(blame)
-    at_request = blamed is not None and blamed.call is blame.call and blame.unwritten_grant is None
-    return replace(failure, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as, at_request=at_request)
+    failure: Failure, attempt: Attempt, blame: Blame, root: Path, *, used_cluster: bool = False
+) -> tuple[Failure, Hashable]:
+    """Return the failure with the conclusions from its example, and the line at fault if that is telling."""
+    found = conclude(
+        blame.finding,
+        blame.history,
+        attempt.promises,
+        blame,
+        script=(attempt.outcome.folder, root),
+        mistake=failure.mistake,
+        replies=blame.wire if attempt.case.scenario.library else None,
+        used_cluster=used_cluster,
+    )
+    diagnosis = facts.stored_in(found.diagnosis, blame.finding, blame.history, attempt.promises)
+    failure = replace(failure, mistake=found.mistake, source=found.source, diagnosis=diagnosis)
+    failure = replace(failure, seen=found.seen, hint=found.hint, shown_as=found.shown_as, at_request=found.at_request)
+    return failure, found.telling_line
 
 
 def _with_command(failure: Failure, label: str, command: str) -> Failure:

@@ -15,8 +15,7 @@ from checker.claims import asserted
 from checker.history import Event, History, HistoryError
 from checker.severity import is_safety
 from fencepost.atomic_files import document
-from fencepost.diagnosis import mistakes
-from fencepost.diagnosis.clusters import diagnose
+from fencepost.diagnosis.conclusions import conclude
 from fencepost.exits import UserError
 from fencepost.report import bug_entry, explanation
 from fencepost.report.run_entries import LibraryRun
@@ -93,10 +92,9 @@ def _violations(folder: RunFolder, results: Mapping[str, Any]) -> Iterator[Bug]:
     requests = LibraryRun(history.events, stored.wire) if library else None
     for bug in violations.of_run(results, history.events, system, library, steps):
         finding = finding_of(bug.evidence, bug.claim)
-        blame = requests and requests.blame(finding)
+        blame = requests.blame(finding) if requests else None
         marks = [*bug.marks, *(bug_marks.of_violation(blame) if blame else ())]
-        is_of_client = blame and mistakes.blames_client(mistakes.recognize(blame))
-        if history.events and is_safety(bug.claim) and not bug.repeat and not is_of_client:
-            found = diagnose(finding, history, stored.diagnosis_options.promises)
+        if history.events and is_safety(bug.claim) and not bug.repeat:
+            found = conclude(finding, history, stored.diagnosis_options.promises, blame).diagnosis
             marks += [bug_marks.of_diagnosis(bug.claim, found.name, found.cause)] if found else []
         yield replace(bug, marks=tuple(marks), folder=folder.path)
