@@ -51,10 +51,15 @@ class RunFolder(msgspec.Struct, frozen=True):
             path.write_bytes(content)
 
     @property
+    def whole(self) -> RunFolder:
+        """The test that this is a case of, or else this directory."""
+        test = RunFolder(self.path.parent.parent)
+        return test if test.cases == self.path.parent and test.is_run() else self
+
+    @property
     def in_store(self) -> str:
-        """Its path within its store, which for a case begins with that of its test."""
-        is_case = self.path.parent.name == "cases" and RunFolder(self.path.parent.parent).is_run()
-        return "/".join(self.path.parts[-4 if is_case else -2 :])
+        """Its path within its store."""
+        return self.path.relative_to(self.whole.path.parent.parent).as_posix()
 
     @property
     def history(self) -> Path:

@@ -15,13 +15,11 @@ from fencepost.audit.earlier_bugs import EarlierBug
 from fencepost.audit.fault_table import FaultTable
 from fencepost.exits import UserError
 from fencepost.findings import damage, storage
-from fencepost.locktest.results import result as lock_test
 from fencepost.replays import edits, promise_changes
-from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.store import index
-from fencepost.suites import comparison, run_bugs
+from fencepost.suites import comparison
 
 
 class Report(NamedTuple):
@@ -101,17 +99,8 @@ def _earlier(name: str, sentence: str, scenario: str, run: RunFolder) -> Earlier
 def _reports_of(run: index.Run) -> Iterator[Report]:
     if run.path is None or run.copy_of:
         return
-    folder = RunFolder(run.path)
-    entries = bug_entry.read(run.path)
-
-    def report(name: str, sentence: str, file: Path, entry: BugEntry | None) -> Report:
-        return Report(_earlier(name, sentence, run.scenario, folder), file, entry)
-
-    if lock_test.read(run.path) is not None:
-        by_id = {entry.id: entry for entry in entries}
-        for bug in run_bugs.of_runs([run]):
-            yield report(bug.name, bug.sentence, bug.repro, by_id.get(bug.name))
-        return
-    # Earlier releases stored no entries.
-    for entry in entries or [BugEntry(bug.claim, bug.sentence) for bug in run_bugs.of_runs([run])]:
-        yield report(f"{run.scenario}: {entry.diagnosis or entry.claim}", entry.sentence, folder.repro, entry)
+    for bug in comparison.bugs_of([run]):
+        entry = bug.entry
+        name = bug.id if bug.cases else f"{run.scenario}: {entry.diagnosis or entry.claim}"
+        earlier = _earlier(name, entry.sentence, run.scenario, RunFolder(run.path))
+        yield Report(earlier, RunFolder(bug.folder).repro, entry)

@@ -18,11 +18,13 @@ from fencepost.commands.app import EPILOG, JsonOption, StoreOption, expect_outsi
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.maintenance import retention
 from fencepost.report import bug_entry
+from fencepost.results import same_bug
+from fencepost.results.bug import Bug
+from fencepost.run_folder import RunFolder
 from fencepost.store import index
 from fencepost.store.index import Run
 from fencepost.suites import comparison
 from fencepost.suites.comparison import Change
-from fencepost.suites.run_bugs import Bug
 from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
@@ -75,17 +77,19 @@ def _table(rows: Sequence[comparison.Row], before: str, after: str) -> Table:
 
 
 def _bug_lines(row: comparison.Row, all_new: list[Bug]) -> Iterator[str]:
+    def brief(label: str, bug: Bug) -> list[str]:
+        return bug_entry.wrapped(label, f"{bug.entry.sentence} ({comparison.name_of(bug)}, in {row.scenario})")
+
     for bug in row.new:
-        if tested := next((other for other in all_new if other.entails(bug)), None):
-            yield from bug_entry.wrapped(f"Like {tested.name}: ", f"{bug.sentence} ({bug.name}, in {row.scenario})")
+        if tested := next((other for other in all_new if same_bug.entails(other, bug)), None):
+            yield from brief(f"Like {comparison.name_of(tested)}: ", bug)
             continue
-        stored = (entry for entry in bug_entry.read(bug.run.path) if bug.name in (entry.id, entry.claim))
-        entry = next(stored, bug_entry.BugEntry(bug.claim, bug.sentence))
-        replay = bug_entry.replay_command(bug.name if bug.cases else str(bug.repro), bug.run.path.parents[1], bug.repro)
-        yield from entry.shown_with(("In", row.scenario), replay=replay).lines("NEW  ")
+        run = RunFolder(bug.folder)
+        replay = bug_entry.replay_command(bug.id if bug.cases else str(run.repro), run.whole.path.parents[1], run.repro)
+        yield from bug.entry.shown_with(("In", row.scenario), replay=replay).lines("NEW  ")
     for label, bugs in (("Known: ", row.known), ("Fixed: ", row.fixed), ("Not seen again: ", row.unseen)):
         for bug in bugs:
-            yield from bug_entry.wrapped(label, f"{bug.sentence} ({bug.name}, in {row.scenario})")
+            yield from brief(label, bug)
     if any(row.bugs.values()):
         yield ""
 

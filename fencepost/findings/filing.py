@@ -111,12 +111,12 @@ class Filing:
         yield from (finding for finding in known if finding.id_of(violation.signature))
         yield from (finding for finding in known if _has_expectation(finding, violation))
         yield from (finding for finding in known if _spans(finding, violation) and _fits(finding, sighting, violation))
-        if violation.repeat or violation.signature.claim == asserted.CLAIM:
+        if violation.repeat or violation.claim == asserted.CLAIM:
             return
         known = [finding for finding in known if finding.signature.claim != asserted.CLAIM]
         # A broad finding is accepted as a whole, so a further ID would be accepted with it.
         narrow = {finding.id: finding for finding in known if not finding.signature.broad}
-        of_lock = [finding for finding in narrow.values() if _lock(finding.signature) == sighting.lock]
+        of_lock = [finding for finding in narrow.values() if finding.signature.lock == sighting.lock]
         for finding in of_lock:
             if same_bug.share_a_mark(finding.marks, violation.marks, random_run=sighting.by_chance):
                 yield finding
@@ -124,7 +124,7 @@ class Filing:
             if same_bug.share_a_diagnosis(finding.marks, violation.marks):
                 yield finding
         if sighting.is_replay:  # its faults were chosen for another bug, so only the symptom can be compared
-            yield from (finding for finding in of_lock if violation.signature.claim in finding.claims)
+            yield from (finding for finding in of_lock if violation.claim in finding.claims)
         if sighting.bug is not None:
             yield from (narrow[name] for name in self._of_entry[sighting.bug] if name in narrow)
 
@@ -151,7 +151,7 @@ class Filing:
             violation = self._distinct(violation)
         if sighting.is_replay and not finding.id_of(violation.signature) and not _is_graver(violation, finding):
             # A further ID would have to be accepted too.
-            violation = replace(violation, signature=_nearest(finding, violation.signature.claim), repeat=True)
+            violation = replace(violation, signature=_nearest(finding, violation.claim), repeat=True)
         signature = violation.signature
         news = self._contradicts(finding, sighting, violation)
         if not (finding.id_of(signature) or finding.signature.broad or violation.repeat):
@@ -177,7 +177,7 @@ class Filing:
 
 
 def _is_graver(violation: Bug, finding: Finding) -> bool:
-    return same_bug.gravity(violation.signature.claim) > max(map(same_bug.gravity, finding.claims))
+    return same_bug.gravity(violation.claim) > max(map(same_bug.gravity, finding.claims))
 
 
 def _nearest(finding: Finding, claim: str) -> Signature:
@@ -188,7 +188,7 @@ def _nearest(finding: Finding, claim: str) -> Signature:
 
 def _fits(finding: Finding, sighting: Sighting, violation: Bug) -> bool:
     """Return whether a violation can be a finding's own. Earlier releases gave all failed expectations one ID."""
-    if asserted.CLAIM not in (finding.signature.claim, violation.signature.claim):
+    if asserted.CLAIM not in (finding.signature.claim, violation.claim):
         return True
     if finding.expectation:
         return _has_expectation(finding, violation)
@@ -199,11 +199,7 @@ def _fits(finding: Finding, sighting: Sighting, violation: Bug) -> bool:
 def _has_expectation(finding: Finding, violation: Bug) -> bool:
     """Return whether a violation is the finding's failed `expect`, under any name that its story has had."""
     situations = (expectations.situation(finding.expectation, name) for name in finding.scenarios)
-    return _lock(finding.signature) == _lock(violation.signature) and violation.signature.situation in situations
-
-
-def _lock(signature: Signature) -> tuple[str, str]:
-    return signature.system, signature.library
+    return finding.signature.lock == violation.signature.lock and violation.signature.situation in situations
 
 
 def _marks(finding: Finding, *, same_id: bool) -> tuple[Mark, ...]:

@@ -27,7 +27,6 @@ from fencepost.runs.results import stored_bugs
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.stored_results import results_of
-from nemesis.kinds import RANDOM
 
 COMMIT_DIGITS = 12
 #: In the `run` section of a replay's results: the ID of the finding that it replays.
@@ -106,8 +105,8 @@ class Sighting:
             return
         parts = [(bug, part) for bug in bugs for part in bug.parts]
         for number, (bug, part) in enumerate(parts):
-            searched = RANDOM in part.signature.faults
-            yield Sighting(self.place, self.entry, RunFolder(part.folder), number, (self.place, bug.id), searched), part
+            example = RunFolder(part.folder)
+            yield Sighting(self.place, self.entry, example, number, (self.place, bug.id), part.is_searched), part
 
     def _to_file(self, shown: list[Bug]) -> list[Bug]:
         if self.is_replay:

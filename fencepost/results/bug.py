@@ -11,6 +11,7 @@ from fencepost.report.bug_entry import BugEntry
 from fencepost.results import former_ids
 from fencepost.results.bug_marks import Mark
 from fencepost.results.signature import Signature
+from nemesis.kinds import RANDOM
 
 _NO_SIGNATURE = Signature("", "", (), "")
 
@@ -51,6 +52,15 @@ class Bug:
     @property
     def claim(self) -> str:
         return self.signature.claim or self.entry.claim
+
+    @property
+    def is_searched(self) -> bool:
+        """Whether a search found it. Its `cases` are then periods, whose names say nothing about their faults."""
+        return RANDOM in self.signature.faults
+
+    @property
+    def all_marks(self) -> list[Mark]:
+        return [mark for part in self.parts for mark in part.marks]
 
     @property
     def parts(self) -> tuple[Bug, ...]:

@@ -359,13 +359,29 @@ def _diagnosed_claims(marks: Iterable[Mark]) -> set[str]:
     return {mark.call for mark in marks if mark.basis is Basis.DIAGNOSIS}
 
 
-def across_runs(known: Collection[Mark], seen: Collection[Mark], *, same_id: bool) -> bool:
-    """Return whether two runs show one bug: they share a mark, or else a bug ID without showing different mistakes."""
-    if has_other_diagnosis(known, seen):
+def across_runs(known: Bug, seen: Bug) -> bool:
+    """Return whether two runs of a scenario show one bug: by a mark, or else by an ID without different mistakes."""
+    if not known.cases and not seen.cases:  # the faults in a run's IDs are partly chance, so only the checks compare
+        return any(part.claim == seen.claim for part in known.parts)
+    if has_other_diagnosis(known.all_marks, seen.all_marks):
         return False
-    if share_a_mark(known, seen):
+    if share_a_mark(known.all_marks, seen.all_marks):
         return True
-    return same_id and not _contradict(known, seen, Basis.MISTAKE)
+    ids = {name for part in seen.parts for name in (part.id, *part.former_ids)}
+    same_id = any(part.id in ids for part in known.parts)
+    return same_id and not _contradict(known.all_marks, seen.all_marks, Basis.MISTAKE)
+
+
+def covers(known: Bug, seen: Bug) -> bool:
+    """Return whether a bug is the `known` one again, and no more severe."""
+    return across_runs(known, seen) and gravity(seen.claim) <= max(gravity(part.claim) for part in known.parts)
+
+
+def entails(known: Bug, seen: Bug) -> bool:
+    """Return whether a suite would file a search's sighting under the `known` bug of a test."""
+    if known.is_searched or not seen.is_searched or known.signature.lock != seen.signature.lock:
+        return False
+    return share_a_mark(known.all_marks, seen.all_marks, random_run=True)
 
 
 def rules_out(

@@ -67,6 +67,10 @@ class Signature:
         return "f" + hashlib.sha256("\n".join(parts).encode()).hexdigest()[:7]
 
     @property
+    def lock(self) -> tuple[str, str]:
+        return self.system, self.library
+
+    @property
     def broad(self) -> bool:
         return not self.situation or self.kind == BROAD_TEST_FAILURE
 

@@ -15,13 +15,20 @@ from enum import StrEnum
 from math import comb, sqrt
 from typing import Any
 
+import msgspec
+
 from cluster.code_identity import build_digests
 from cluster.plurals import counted
-from fencepost.exits import Exit
+from fencepost.exits import Exit, UserError
+from fencepost.findings.replaced_cases import is_replaced
+from fencepost.locktest.results import result
+from fencepost.locktest.results.result import LockTestResult, State
+from fencepost.locktest.seeded_runs import name_of_test
+from fencepost.results import same_bug
+from fencepost.results.bug import Bug
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results import stored_bugs
 from fencepost.store.index import Run
-from fencepost.suites import run_bugs
-from fencepost.suites.run_bugs import Bug
 
 #: The significance level.
 LEVEL = 0.05
@@ -98,7 +105,7 @@ class Row:
             "before": asdict(self.before),
             "after": asdict(self.after),
             "change": str(self.change),
-            "bugs": {state: [bug.to_dict() for bug in bugs] for state, bugs in self.bugs.items()},
+            "bugs": {state: list(map(_as_json, bugs)) for state, bugs in self.bugs.items()},
         }
 
 
@@ -114,14 +121,71 @@ def compare(before: Iterable[Run], after: Iterable[Run]) -> list[Row]:
 def _row(scenario: str, before: Sequence[Run], after: Sequence[Run]) -> Row:
     if not before or not after:
         return Row(scenario, _rate(before), _rate(after))
-    earlier = run_bugs.of_runs(before)
-    later = run_bugs.of_runs(after)
-    new = run_bugs.distinct(bug for bug in later if not any(old.covers(bug) for old in earlier))
-    known = run_bugs.distinct(bug for bug in later if any(old.covers(bug) for old in earlier))
-    gone = run_bugs.distinct(old for old in earlier if not any(map(old.matches, later)))
-    fixed = tuple(bug for bug in gone if run_bugs.is_fixed(bug, after))
+    earlier = bugs_of(before)
+    later = bugs_of(after)
+    new = _distinct(bug for bug in later if not any(same_bug.covers(old, bug) for old in earlier))
+    known = _distinct(bug for bug in later if any(same_bug.covers(old, bug) for old in earlier))
+    gone = _distinct(old for old in earlier if not any(same_bug.across_runs(old, bug) for bug in later))
+    fixed = tuple(bug for bug in gone if _is_fixed(bug, after))
     unseen = tuple(bug for bug in gone if bug not in fixed)
     return Row(scenario, _rate(before), _rate(after), new, known, fixed, unseen)
+
+
+def bugs_of(runs: Iterable[Run]) -> list[Bug]:
+    """Return every sighting of a bug in the runs."""
+    return [bug for run in runs if run.violated and run.path for bug in stored_bugs.read(RunFolder(run.path))]
+
+
+def name_of(bug: Bug) -> str:
+    """Return what a comparison knows a bug by: its ID, or the claim that a scenario's run violated."""
+    return bug.id if bug.cases else bug.claim
+
+
+def _as_json(bug: Bug) -> dict[str, str]:
+    run = RunFolder(bug.folder).whole.path
+    return {"id": name_of(bug), "claim": bug.claim, "message": bug.entry.sentence, "run": str(run)}
+
+
+def _distinct(bugs: Iterable[Bug]) -> tuple[Bug, ...]:
+    kept: list[Bug] = []
+    for bug in bugs:
+        if not any(same_bug.covers(known, bug) for known in kept):
+            kept.append(bug)
+    return tuple(kept)
+
+
+def _is_fixed(bug: Bug, runs: Iterable[Run]) -> bool:
+    """Return whether a test among the runs shows that the bug is gone.
+
+    All the bug's cases must pass. In a whole test that passed, one suffices, since a fix can remove the requests that
+    the others aim at; so do the cases that replace one. A failure of a cluster can be a race, which one pass does not
+    rule out.
+    """
+    if bug.is_searched or not bug.cases or any(name.startswith("cluster.") for name in bug.cases):
+        return False
+    for test in filter(None, map(_test_of, runs)):
+        passed = {case.name for case in test.cases if case.state in (State.HELD, State.NOT_PROMISED)}
+        whole = test.passed and not (test.only or test.left_out or test.failures)
+        stored = msgspec.to_builtins(test)
+        answered = any(name in passed or is_replaced(name, stored) for name in bug.cases)
+        if passed.issuperset(bug.cases) or (whole and answered):
+            return True
+    return False
+
+
+def _is_superseded(replay: Run, runs: Iterable[Run]) -> bool:
+    """Return whether the replay of a case found no request to aim at, and `repro` saw its call's cases pass instead."""
+    if replay.exit_code != Exit.COVERAGE:
+        return False
+    tests = (_test_of(run) for run in runs if run.scenario == name_of_test(replay.scenario))
+    return any(test.passed and test.only for test in filter(None, tests))
+
+
+def _test_of(run: Run) -> LockTestResult | None:
+    try:
+        return None if run.path is None else result.read(run.path)
+    except UserError:  # its results.json still has the violated claims
+        return None
 
 
 def undecided(rows: Iterable[Row], before: Iterable[Run], after: Iterable[Run]) -> list[str]:
@@ -131,7 +195,7 @@ def undecided(rows: Iterable[Row], before: Iterable[Run], after: Iterable[Run]) 
 
 
 def _unreplaced(runs: Sequence[Run]) -> set[str]:
-    return {run.scenario for run in runs if not run_bugs.is_superseded(run, runs)}
+    return {run.scenario for run in runs if not _is_superseded(run, runs)}
 
 
 def newest_builds(runs: Iterable[Run]) -> list[Run]:

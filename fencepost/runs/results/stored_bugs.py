@@ -32,9 +32,11 @@ from workloads.spec import Step
 
 def read(folder: RunFolder, results: Mapping[str, Any] | None = None) -> list[Bug]:
     """Return the confirmed bugs in a directory, each with its other symptoms. `results` replaces `results.json`."""
-    if test := document(folder.test):
-        cases = {case["name"]: case.get("folder") for case in test["cases"]}
+    # A test whose own file is damaged is read as a run: its results still have the violated claims.
+    with contextlib.suppress(KeyError, TypeError, msgspec.ValidationError):
+        test = document(folder.test)
         failures = msgspec.convert(test["failures"], list[Failure])
+        cases = {case["name"]: case.get("folder") for case in test["cases"]}
         return [_with_example(failure.as_bug(folder, cases)) for failure in failures]
     entries = bug_entry.read(folder.path)
     bugs = []

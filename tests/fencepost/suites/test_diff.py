@@ -12,6 +12,7 @@ from cluster.code_identity import Subject
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.results.bug_marks import Basis, Mark
+from fencepost.results.failure import Trigger
 from tests.fencepost.typed import fencepost
 
 
@@ -38,7 +39,7 @@ def store(version, code, *bugs, cases=("hold", "release"), copy=False, name="nig
     (run / "versions.json").write_text(json.dumps({"subject": wheel, "components": [wheel]}))
     verdict = "invalid" if bugs else "valid"
     about = {"exit_code": exit_code or int(bool(bugs)), **({"test_failure": {"test": "night/x"}} if copy else {})}
-    claims = {one.claim: {"verdict": "invalid"} for one in bugs}
+    claims = {one.claim: {"verdict": "invalid", "findings": [{"verdict": "invalid", "message": "x"}]} for one in bugs}
     (run / "results.json").write_text(json.dumps({"verdict": verdict, "run": about, "claims": claims}))
     failed = {name for one in bugs for name in one.cases}
     ran = [CaseResult(name, "", "", State.BROKEN if name in failed else State.HELD) for name in cases]
@@ -105,7 +106,10 @@ def test_a_scenario_that_fails_another_check_got_worse():
 
 
 SEARCH = SearchFigures(0, 1, 1, 500, 3, 0, 0, 0, {"kill": 3}, {})
-RACE = Failure("fencing", None, "", "", ("search.1.1",), id="f0000004", marks=(Mark(Basis.WEAKNESS, "random"),))
+RANDOM = Trigger("random faults", fault="random")
+RACE = Failure(
+    "fencing", None, "", "", ("search.1.1",), trigger=RANDOM, id="f0000004", marks=(Mark(Basis.WEAKNESS, "random"),)
+)
 
 
 def test_a_period_of_the_same_name_shows_no_fix():
