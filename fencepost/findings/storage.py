@@ -67,6 +67,8 @@ class Update:
     known: dict[str, Finding]
     #: The violations of each entry, by its position.
     shown: dict[int, list[Shown]] = field(default_factory=dict)
+    #: By finding: its first violation that could be its example.
+    first: dict[str, Bug] = field(default_factory=dict)
     #: The IDs of the findings whose scenarios ran.
     counted: list[str] = field(default_factory=list)
     problem: str | None = None
@@ -317,7 +319,7 @@ class _Night:
         current: set[str] = set()
         for _, grouped in groupby(sorted(offers), key=lambda key: key[0]):
             keys = list(grouped)
-            events = stored_bugs.events(offers[keys[0]][0].run)
+            events = stored_bugs.history_of(offers[keys[0]][0].run).events
             for place, name in keys:
                 example = _example(*offers[place, name], events, self._folder)
                 finding = result.known[name]
@@ -345,7 +347,7 @@ def _example(sighting: Sighting, violation: Bug, events: Sequence[Event], findin
     origin = findings / sighting.entry.run[REPLAY] / ORIGIN if sighting.is_replay else sighting.run.scenario
     if (story := sighting.story_of(violation)) is not None:
         sighting, violation = story
-        events = stored_bugs.events(sighting.run)
+        events = stored_bugs.history_of(sighting.run).events
     return Example(violation, sighting.run, events, origin=None if sighting.bug else origin)
 
 
@@ -420,6 +422,8 @@ def _file(result: Update, seen: Sequence[Seen], passed: Sequence[str]) -> dict[s
         if number in names:
             owner, as_filed = names[number], filing.as_filed[number]
             filed[owner].append((sighting, as_filed))
+            if not as_filed.repeat:
+                result.first.setdefault(owner, replace(as_filed, also=()))
             bug_id = result.known[owner].id_of(as_filed.signature) or owner
             shown.append(Shown(owner, violation.signature.claim, bug_id))
             result.once_part_of.setdefault(bug_id, set()).update(violation.once_part_of)

@@ -1,6 +1,6 @@
-"""Gives each bug that a test or a search has found in a cluster a short story, which becomes the bug's example.
+"""Gives each bug that a test, a search or a suite has found in a cluster a short story, which becomes its example.
 
-The stories are tried after the last case, so that neither disturbs the other's timing. A bug keeps its ID, and the run
+The stories are tried after the last run, so that neither disturbs the other's timing. A bug keeps its ID, and the run
 that found it stays in its own directory.
 """
 
@@ -25,24 +25,61 @@ from fencepost.replays.reduction import stored
 from fencepost.replays.reduction.failed_drafts import FailedDrafts
 from fencepost.replays.reduction.stored import BUDGET_S, Reduced, Reduction
 from fencepost.report import bug_entry
+from fencepost.results.bug import Bug
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import Scenario
+from fencepost.stored_results import finding_of
 
 #: The share of its remaining time that a test gives up for stories, once it has found a bug that needs one.
 SHARE = 0.4
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class Shrinker:
+    """Reduces bugs on at most `jobs` clusters, until a time on `time.monotonic` or a signal."""
+
+    until: float
+    interrupts: Interrupts
+    say: Callable[[str], object]
+    jobs: int | None = None
+
+    def story(self, bug: Bug, scenario: Scenario, finding: Path | None, target: Callable[[str], Path]) -> Reduced | str:
+        """Return the bug's story, or why it has none. `target` gives the directory for a story of that name."""
+        hint = f"no short one was found in time; `fencepost shrink {bug.id}` tries for longer"
+        if not bug.evidence or self.interrupts.first or time.monotonic() >= self.until:
+            return hint
+        self.say(f"shrinking {bug.entry.kind} ({bug.id}) to a short story, on fresh clusters; Ctrl-C skips this")
+        name, run, story = f"story.{bug.id}", RunFolder(bug.folder), None
+        reduction = Reduction(
+            dataclasses.replace(scenario, name=name),
+            finding_of(bug.evidence, bug.claim),
+            min(self.until, time.monotonic() + BUDGET_S),
+            lambda line: self.say(f"  {line}"),
+            FailedDrafts(finding),
+            self.jobs,
+            # The worst symptom may need luck, and a milder one none. But a busy machine can cause a late answer.
+            also=[other.claim for other in bug.also if other.entry.safety],
+            noted=lambda: self.interrupts.first,
+        )
+        with reduction.guarded():
+            story = reduction.of(run, run.whole.path, partial(target, name))
+        self.interrupts.first = self.interrupts.first or reduction.signal
+        return story or reduction.error or hint
+
+
 class BugStories:
+    """The stories of one test or search."""
+
     def __init__(self, subject: LockUnderTest, folder: RunFolder, jobs: int | None = None) -> None:
         search = subject.spec.search
         self._is_replay = search is not None and search.until is not None
         self._is_scripted = search is None
         self._folder = folder
         self._jobs = jobs
-        self._stories: dict[str | None, Reduced | None] = {}
-        self._errors: dict[str | None, str | None] = {}
+        self._stories: dict[str | None, Reduced | str] = {}
         #: In a suite: the directory of each bug's finding, by bug ID.
         self.findings: Mapping[str, Path] = {}
 
@@ -66,31 +103,17 @@ class BugStories:
         self, wanted: list[tuple[Failure, Outcome]], until: float, interrupts: Interrupts, say: Callable[[str], object]
     ) -> None:
         """Reduce the failures, the worst first, until a time on `time.monotonic` or a signal."""
+        shrinker = Shrinker(until, interrupts, say, self._jobs)
         for failure, run in wanted:
             finding = stored.violation(run.results, failure.violated, failure.cited)
-            self._stories[failure.id] = None
-            if finding is None or interrupts.first or time.monotonic() >= until:
-                continue
-            say(f"shrinking {failure.kind} ({failure.id}) to a short story, on fresh clusters; Ctrl-C skips this")
-            name = f"story.{failure.id}"
-            base = dataclasses.replace(run.scenario, name=name)
-            failed = FailedDrafts(self.findings.get(str(failure.id)))
-            ends = min(until, time.monotonic() + BUDGET_S)
-            # The worst symptom may need luck, and a milder one none. But a busy machine can cause a late answer.
-            also = [other.violated for other in failure.also if other.safety]
-            reduction = Reduction(
-                base, finding, ends, lambda line: say(f"  {line}"), failed, self._jobs, also, lambda: interrupts.first
-            )
-            target = partial(self._folder.cases.joinpath, name)
-            with reduction.guarded():
-                self._stories[failure.id] = reduction.of(run.folder, self._folder.path, target)
-            self._errors[failure.id] = reduction.error
-            interrupts.first = interrupts.first or reduction.signal
+            bug = dataclasses.replace(failure.as_bug(self._folder, {}), evidence=finding.to_dict() if finding else {})
+            filed = self.findings.get(bug.id)
+            self._stories[bug.id] = shrinker.story(bug, run.scenario, filed, self._folder.cases.joinpath)
 
     def write_reports(self, result: LockTestResult) -> None:
         """Make each story the replay in its failure's directory. Raises OSError."""
         for failure in result.parts:
-            if (story := self._stories.get(failure.id)) is None:
+            if not isinstance(story := self._stories.get(failure.id), Reduced):
                 continue
             example = RunFolder(self._folder.path / str(failure.folder))
             if example == story.outcome.folder:
@@ -105,9 +128,8 @@ class BugStories:
         failure = replace(failure, also=tuple(map(self._retold, failure.also)))
         if failure.id not in self._stories:
             return failure
-        if (story := self._stories[failure.id]) is None:
-            hint = f"no short one was found in time; `fencepost shrink {failure.id}` tries for longer"
-            return replace(failure, rows=(*failure.rows, ("Story", self._errors.get(failure.id) or hint)))
+        if isinstance(story := self._stories[failure.id], str):
+            return replace(failure, rows=(*failure.rows, ("Story", story)))
         if story.is_reliable and self._is_scripted:
             failure = replace(failure, repeatable=True)
         return _shown_by(failure, story, self._folder.path)

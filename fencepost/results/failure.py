@@ -141,7 +141,7 @@ class Failure(msgspec.Struct, frozen=True):
             identify(test, self.violated, trigger, runs, self.former),
             evidence=Finding(self.violated, Verdict.INVALID, f"{self.title}: {self.message}").to_dict(),
             marks=tuple(dict.fromkeys(marks)),
-            entry=BugEntry(self.violated, self.sentence, self.id or ""),
+            entry=BugEntry(self.violated, self.sentence, self.id or "", shown_as=self.shown_claim),
             folder=test.path / (self.folder or ""),
             also=tuple(other.as_bug(test, folders) for other in self.also),
             cases=self.cases,

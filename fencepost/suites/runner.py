@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -13,18 +14,19 @@ from rich.text import Text
 from cluster.plurals import counted
 from fencepost import run_or_test
 from fencepost.console import progress
+from fencepost.locktest.bug_stories import Shrinker
 from fencepost.locktest.planning import time_needed
+from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import disk_space
 from fencepost.suites import dask_workers, entry_tests, local_workers
-from fencepost.suites.early_filing import EarlyFiling
+from fencepost.suites.early_filing import EarlyFiling, NewBugs
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
-from fencepost.suites.run_stories import RunStories
 from fencepost.suites.short_budget import ShortBudget
 from fencepost.terminal_escaping import indented
 from fencepost.worker_pools import Engine
@@ -56,7 +58,7 @@ def run(
     replays_s = plan.kept_s
     budget = ShortBudget(plan, lambda text: console.print(f"warning     {text}", style="yellow", highlight=False))
     budget.check_plan(spent_s())
-    stories = RunStories(store, lambda line: console.print(Text(indented(line))), jobs)
+    new_bugs = NewBugs()
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
@@ -65,8 +67,8 @@ def run(
             budget.tested(job, test)
         entries.append(replace(entry, variant=plan.variant(job.place)))
         if filing is not None and entry.status is Status.VIOLATION:
-            stories.note(job.entry, entry, filing.file([entry]), filing.findings)
-            plan.kept_s = replays_s + stories.needed_s
+            new_bugs.note(job.entry, entry, filing.file([entry]), filing.findings)
+            plan.kept_s = replays_s + sum(new_bugs.needed_s.values())
         reasons = [entry.message, entry.run.get("failure") or "", *(test.problems if test else ())]
         is_full = any(map(disk_space.is_shortage, reasons)) or disk_space.shortage(store)
         cut_short = (entry.run.get("interrupted") or is_full) and entry.status in (Status.UNKNOWN, Status.HARNESS)
@@ -93,9 +95,11 @@ def run(
         interrupted = _run_sequentially(
             plan, partial(_run_aloud, store, console, filing, verbose), console, spent_s, ended, budget
         )
+    until = time.monotonic() + plan.left_s(spent_s())
+    shrinker = Shrinker(until, Interrupts(), lambda line: console.print(Text(indented(line))), jobs)
     if not interrupted:
-        entries = list(stories.added_to(entries, plan.left_s(spent_s())))
-    journal.interrupted = interrupted or stories.interrupted
+        entries = [new_bugs.with_stories(entry, shrinker, store) for entry in entries]
+    journal.interrupted = interrupted or shrinker.interrupts.first is not None
     return [*entries, *_not_run(plan, interrupted=interrupted)]
 
 

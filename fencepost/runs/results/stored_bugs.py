@@ -12,7 +12,7 @@ import msgspec
 import checker
 from checker import Verdict
 from checker.claims import asserted
-from checker.history import Event, History, HistoryError
+from checker.history import History, HistoryError
 from checker.severity import is_safety
 from fencepost.atomic_files import document
 from fencepost.diagnosis.conclusions import conclude
@@ -48,12 +48,12 @@ def read(folder: RunFolder, results: Mapping[str, Any] | None = None) -> list[Bu
     return bugs
 
 
-def events(folder: RunFolder) -> Sequence[Event]:
+def history_of(folder: RunFolder) -> History:
     """Return a run's history; it is empty if there is none."""
     try:
-        return checker.read(folder.history).events
+        return checker.read(folder.history)
     except (HistoryError, OSError):
-        return ()
+        return History((), (), {})
 
 
 def evidence(folder: RunFolder, claim: str) -> Mapping[str, Any]:
@@ -85,13 +85,13 @@ def _violations(folder: RunFolder, results: Mapping[str, Any]) -> Iterator[Bug]:
     """Yield each violation of a run, with its marks. Which check notices a bug is chance."""
     if not (violated := results_of(results).violated):
         return
-    stored, history = StoredRun(folder), History.of(events(folder))
+    stored, history = StoredRun(folder), history_of(folder)
     steps: Sequence[Step] = ()
     if asserted.CLAIM in violated:
         with contextlib.suppress(UserError, ScenarioError):
             steps = stored.scenario.workload.steps or ()
     system, library = lock_of(folder)
-    requests = LibraryRun(history.events, stored.wire) if library else None
+    requests = LibraryRun(history.events, stored.wire) if library and history.events else None
     for bug in violations.of_run(results, history.events, system, library, steps):
         finding = finding_of(bug.evidence, bug.claim)
         blame = requests.blame(finding) if requests else None

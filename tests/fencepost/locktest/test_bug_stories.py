@@ -2,6 +2,7 @@
 
 import dataclasses
 import math
+import signal
 import threading
 from datetime import UTC, datetime
 from types import SimpleNamespace
@@ -20,11 +21,12 @@ from fencepost.replays.reduction import stored
 from fencepost.replays.reduction.stored import Reduced, Reduction
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
+from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import read
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.stored_results import results_of
-from fencepost.suites.run_stories import RunStories
+from fencepost.suites.early_filing import NewBugs
 from tests.fencepost.suites.made_up_runs import Story
 
 SCENARIO = """
@@ -133,18 +135,18 @@ def test_an_exception_is_shown_with_its_bug_and_spares_the_next(tmp_path):
     assert "KeyError: 'n7'" in "".join(test.said)
 
 
-@pytest.mark.parametrize("problem", [KeyError("n7"), KeyboardInterrupt()])
+@pytest.mark.parametrize("problem", [KeyError("n7"), lambda *_: signal.raise_signal(signal.SIGINT)])
 def test_a_suite_shows_an_exception_and_keeps_the_run(tmp_path, problem):
     entry, said = Story().overlap(1).run(tmp_path), []
     entry.file.write_text(SCENARIO)
-    stories = RunStories(tmp_path, said.append)
+    stories, shrinker = NewBugs(), bug_stories.Shrinker(math.inf, Interrupts(), said.append)
     planned = SimpleNamespace(load=lambda: read(entry.file))
     filed = storage.update(tmp_path / "findings", [entry], datetime.now(UTC).strftime(storage.TIME_FORMAT))
     stories.note(planned, entry, filed, tmp_path / "findings")
     with mock.patch.object(Reduction, "of", side_effect=problem):
-        assert list(stories.added_to([entry], math.inf)) == [entry]
+        assert stories.with_stories(entry, shrinker, tmp_path) == entry
     is_error = isinstance(problem, KeyError)
-    assert ("KeyError: 'n7'" in "".join(said), stories.interrupted) == (is_error, not is_error)
+    assert ("KeyError: 'n7'" in "".join(said), bool(shrinker.interrupts.first)) == (is_error, not is_error)
 
 
 def test_a_log_gets_no_progress_lines_while_a_reduction_prints_its_trials(monkeypatch):

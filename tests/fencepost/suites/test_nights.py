@@ -11,7 +11,7 @@ from fencepost.findings import storage
 from fencepost.findings.finding import State
 from fencepost.scenario import read
 from fencepost.store import index
-from fencepost.suites import run_stories
+from fencepost.suites import early_filing
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 
@@ -59,7 +59,7 @@ def test_a_replay_tests_the_suite_s_code_and_stays_as_a_regression_test(night, t
 
 @pytest.mark.slow
 def test_the_new_bug_of_a_scenario_gets_a_story(night, tmp_path, monkeypatch):
-    monkeypatch.setattr(run_stories, "needs_story", lambda _: True)  # a simulation stands in for real nodes
+    monkeypatch.setattr(early_filing, "needs_story", lambda _: True)  # a simulation stands in for real nodes
     broken = f"mutant: every-node-grants\n{CALM}"
     assert [night(load=broken)[0] for _ in range(3)] == [1, 0, 0]
     (file,) = tmp_path.glob("store/findings/*/repro.yaml")
