@@ -193,25 +193,22 @@ class Sweep:
     def __init__(
         self,
         facts: OperationIndex,
-        start: Frontier | None = None,
-        unknown: Sequence[int] | None = None,
         *,
         limits: Sequence[Bound] | None = None,
         floors: Sequence[Bound] | None = None,
     ) -> None:
-        """Prepare a sweep from the start of the history, or from the saved state `start`.
+        """Prepare a sweep from the start of the history.
 
-        With `start`, `unknown` must list the invoke positions of all acquires of unknown outcome. `limits` and `floors`
-        give the latest and earliest position of each grant's start and end. They add constraints from outside the key's
-        own operations, and the caller must already have propagated each bound to the other starts and ends.
+        `limits` and `floors` give the latest and earliest position of each grant's start and end. They add constraints
+        from outside the key's own operations, and the caller must already have propagated each bound to the others.
         """
         self._facts = facts
-        self._start = start or Frontier((PartialLinearization(0, START, -1, False, None, None),), NOT_BEFORE_START)
+        self._start = Frontier((PartialLinearization(0, START, -1, False, None, None),), NOT_BEFORE_START)
         self.fronts: list[Frontier] = []
         self._saw_held = Observations(facts.saw_held)
         self._saw_free = Observations(facts.saw_free)
         # The g-th unknown acquire cannot be used before the g-th invoke. Index 0 means that none is used.
-        self._unknown = [START, *(unknown or (operation.index for operation in facts.unknown))]
+        self._unknown = [START, *(operation.index for operation in facts.unknown)]
         self.limits: Sequence[Bound] = _limits(facts.token_evidence) if limits is None else limits
         self._floors = floors
         self._not_before = self._start.not_before
