@@ -56,7 +56,7 @@ class Engine(Protocol):
     def open(self) -> Executor:
         """Open a new pool, which the caller must shut down. Raises EngineError."""
 
-    def width(self, pool: Executor) -> int:
+    def width(self, pool: object) -> int:
         """Return how many jobs the pool can run at once."""
 
 
@@ -84,7 +84,7 @@ class Processes:
     def open(self) -> Executor:
         return _Workers(self.count, mp_context=get_context("spawn"), initializer=_init_worker)
 
-    def width(self, pool: Executor) -> int:
+    def width(self, pool: object) -> int:
         return self.count
 
 
@@ -146,7 +146,7 @@ class Dask:
             raise EngineError(problems[0])
         return pool
 
-    def width(self, pool: Executor) -> int:
+    def width(self, pool: object) -> int:
         assert isinstance(pool, DaskPool)
         return pool.threads()
 

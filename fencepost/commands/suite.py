@@ -38,7 +38,7 @@ from fencepost.output import terminal
 from fencepost.report import bug_entry
 from fencepost.store import layout
 from fencepost.suites import entry_runner as suites
-from fencepost.suites import findings_update, latest_releases, local_workers, page, runner, unfinished_runs
+from fencepost.suites import findings_update, latest_releases, page, parallel_runs, runner, unfinished_runs
 from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.finding_replays import FindingReplays
@@ -153,7 +153,7 @@ def suite(
             planned, lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)
         )
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
-    width = jobs or local_workers.default_width(planned)
+    width = jobs or parallel_runs.default_width(planned)
     budget_s = journal.budget_s if budget is None else _seconds(budget)
     plan = Plan(
         planned,

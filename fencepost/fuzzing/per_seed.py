@@ -18,10 +18,11 @@ from fencepost.locktest import seeded_runs
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario
-from fencepost.suites import local_workers
-from fencepost.suites.local_workers import WAITING_PER_CORE
+from fencepost.suites import parallel_runs
+from fencepost.suites.parallel_runs import WAITING_PER_CORE
 from fencepost.suites.planning import GeneratedEntry as GeneratedEntry
 from fencepost.suites.planning import Job
+from fencepost.worker_pools import Processes
 
 #: How long a run is taken to last until one has ended.
 FIRST_GUESS_S = 30.0
@@ -76,7 +77,9 @@ class Search:
         def ended(job: Job, entry: Entry) -> None:
             on_result(self.add(job, entry), entry.folder)
 
-        self.tally.interrupted = local_workers.run(self, jobs, store, lambda: time.monotonic() - began, ended)
+        self.tally.interrupted = parallel_runs.run(
+            self, Processes(jobs), store, lambda: time.monotonic() - began, ended
+        )
         self.tally.seconds = time.monotonic() - began
         return self.tally
 

@@ -28,7 +28,7 @@ from fencepost.exits import Exit, UserError
 from fencepost.locktest import bug_stories, strategies
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.checkpoints import Checkpoints, FileBugs
-from fencepost.locktest.clusters import dask_batches, worker
+from fencepost.locktest.clusters import worker
 from fencepost.locktest.judging import confirmation
 from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
@@ -41,7 +41,7 @@ from fencepost.locktest.running import case_directories, kept_data
 from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Context, Strategy
 from fencepost.output import terminal
-from fencepost.remote.sessions import Workers
+from fencepost.remote.sessions import SILENCE_S_MAX, DaskWorkers
 from fencepost.replays.reduction.stored import BUDGET_S, applies_to
 from fencepost.report.bug_entry import WIDTH
 from fencepost.runs import event_loop, host_turn, userns_fork
@@ -55,6 +55,7 @@ from fencepost.scenario.writer import dump_repro
 from fencepost.store import disk_space, layout
 from fencepost.terminal_escaping import indented
 from fencepost.worker_pools import DaskPool, EngineError
+from fencepost.workers.local import LocalWorkers
 
 #: A case has about 50 open files and sockets.
 OPEN_FILES = 16_384
@@ -94,10 +95,13 @@ def run(
     def work() -> tuple[LockTestResult, Outcome]:
         try:
             interrupted = _prepare(subject.base, console, turn)
-            workers = None if dask is None else Workers(dask, subject.base)
+            # Without a limit, two tests might each hold the threads that the other waits for.
+            workers = None if dask is None else DaskWorkers(dask, subject.base, store, SILENCE_S_MAX)
             folder = layout.create(store, subject.base.name)
         except (venvs.InstallError, layout.StoreError, EngineError) as problem:
             raise UserError(str(problem)) from problem
+        if workers is not None:
+            workers.store = folder.path
         context = Context(folder, time.monotonic(), jobs, workers)
         checkpoints = Checkpoints(scenario, folder, file_bugs)
         strategy = strategy_type(subject, context)
@@ -287,13 +291,13 @@ class _Test:
         context = self._context
         # Otherwise the first verdict would wait for this import, and every other case waits for that verdict.
         asyncio.get_running_loop().run_in_executor(None, importlib.import_module, "networkx")
-        async with (
-            worker.forks() as source,
-            _within(self._state.agenda.spare_s) as self._timeout,
-            shared_launcher(fork=self._strategy.subject.forks, cover=True),
-        ):
-            worker.source.set(partial(dask_batches.started, context.dask, context.folder) if context.dask else source)
-            await self._strategy.run()
+        with contextlib.closing(LocalWorkers(one_lock=True)) as local:
+            worker.source.set(context.dask or local)
+            async with (
+                _within(self._state.agenda.spare_s) as self._timeout,
+                shared_launcher(fork=self._strategy.subject.forks, cover=True),
+            ):
+                await self._strategy.run()
 
     def _summarize(self, state: LockTestState) -> LockTestResult:
         subject = self._strategy.subject

@@ -27,7 +27,7 @@ from fencepost.locktest.running import case_directories
 from fencepost.locktest.running.activity import CountingExecutor
 from fencepost.locktest.running.case_executor import shared_scenario, started
 from fencepost.locktest.sequences import shrinking
-from fencepost.remote.sessions import Workers
+from fencepost.remote.sessions import DaskWorkers
 from fencepost.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario
@@ -43,7 +43,7 @@ class Context:
     folder: RunFolder
     began_s: float
     jobs: int | None = None
-    dask: Workers | None = None
+    dask: DaskWorkers | None = None
 
     def agenda(self, subject: LockUnderTest) -> Agenda:
         return Agenda(deadline_s=self.began_s + subject.spec.limit_s - ENDING_S)

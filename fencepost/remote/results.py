@@ -20,12 +20,11 @@ _STAMP = re.compile(r"(\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ)(-\d+)?")
 
 
 class Parcel(NamedTuple):
-    """A worker's message, and the files that have changed since its last one, by their paths in its store.
+    """The files that have changed since a worker's last parcel, by their paths in its store.
 
     A path instead of a file is a hard link to an earlier one. The last parcel lists the files that are `left`.
     """
 
-    message: object
     files: dict[Path, File | Path]
     left: set[Path] | None = None
 
@@ -69,8 +68,8 @@ class Inbox:
         self._runs: dict[Path, Path] = {}
         self._received: set[Path] = set()
 
-    def open(self, parcel: Parcel) -> Any:
-        """Store a parcel's files, and return its message. Raises OSError, StoreError."""
+    def open(self, parcel: Parcel) -> None:
+        """Store a parcel's files. Raises OSError, StoreError."""
         targets = {name: self._target(name) for name in parcel.files}  # first, since a file may name another run
         for name, file in parcel.files.items():
             if isinstance(file, Path):
@@ -83,7 +82,6 @@ class Inbox:
         self._received |= parcel.files.keys()
         for name in () if parcel.left is None else self._received - parcel.left:
             self._target(name).unlink(missing_ok=True)
-        return self._localized(parcel.message)
 
     def _target(self, name: Path) -> Path:
         if name.is_absolute() or ".." in name.parts:
@@ -103,7 +101,7 @@ class Inbox:
             text = re.sub(pattern, local.replace("\\", r"\\"), text)
         return text
 
-    def _localized(self, value: object) -> Any:
+    def localized(self, value: object) -> Any:
         """Return a copy of a value in which every path and every text is that of this machine."""
         local = self._local
 

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
-import pickle
-import sys
-import threading
-from collections.abc import Callable, Iterable
+import socket
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar, cast
 
-from cluster import own_version
+from cluster import code_identity, own_version
 from cluster.errors import PlaceError
 from cluster.redaction import redact
 from cluster.registry import UnknownNameError
@@ -20,13 +17,12 @@ from fencepost.remote import inputs, mirror, requirements
 from fencepost.remote.mirror import Mirror
 from fencepost.remote.requirements import Requirements
 from fencepost.remote.results import Outbox, Parcel
-from fencepost.runs import child_process
-from fencepost.runs.interrupts import end_with_caller, terminable
+from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.credentials import CredentialError
+from fencepost.workers.calls import Link, find_modules
 
-#: -P keeps a file in the worker's directory from shadowing an installed module.
-COMMAND = (sys.executable, "-P", "-c", "from fencepost.remote import task; task.main()")
+T = TypeVar("T")
 
 
 class Offer(NamedTuple):
@@ -39,67 +35,74 @@ class Offer(NamedTuple):
     missing: list[Path]
 
 
-class Link:
-    """The worker's end of a session. `store` is its copy of the directory that receives the results."""
+class AtHome(NamedTuple):
+    """A call that the worker wants made on the caller's machine."""
+
+    call: Callable[[], object]
+
+
+class _MirroredLink(Link):
+    """The end of a worker on another machine. `store` is its copy of the directory that receives the results."""
+
+    is_remote = True
 
     def __init__(self, connection: Connection, copy: Mirror, store: Path) -> None:
-        self._connection, self._mirror = connection, copy
-        self.store = store
-        self.outbox = Outbox(store)
-        self._asking = threading.Lock()
+        super().__init__(connection)
+        self._mirror = copy
+        self._store = RunFolder(store)
+        self._outbox = Outbox(store)
+        self._outbox.skip(self._outbox.left())  # the scenario may be that of a stored run
 
-    def send(self, message: object, folders: Iterable[Path] = ()) -> None:
-        """Send a message, with the files that have changed in these directories of the store."""
-        self._connection.send(Parcel(message, self.outbox.changes(folders)))
+    def ask(self, question: object) -> Any:
+        return self._mirror.moved(super().ask(question))
 
-    def finish(self, message: object, folders: Iterable[Path]) -> None:
-        """Send the last message, after which the other machine has exactly the files of these directories."""
-        self._connection.send(Parcel(message, self.outbox.changes(folders, with_data=True), self.outbox.left()))
+    def at_home(self, function: Callable[..., T], *arguments: object) -> T | None:
+        return cast(T | None, self.ask(AtHome(partial(function, *arguments))))
 
-    def receive(self) -> Any:
-        """Return the next message, with its paths in the mirror; None once the other machine has left."""
-        with contextlib.suppress(EOFError, ConnectionError):
-            return self._mirror.moved(self._connection.recv())
-        return None
+    def fetch(self, folders: Sequence[Path]) -> None:
+        for folder in folders:
+            folder.mkdir(parents=True, exist_ok=True)
+            files = self.at_home(self._store.read_files, folder) or {}
+            self._store.write_files(files)
+            self._outbox.skip(map(Path, files))
 
-    def ask(self, message: object, folders: Iterable[Path] = ()) -> Any:
-        """Send a message and return its answer. Any thread may call this."""
-        with self._asking:
-            self.send(message, folders)
-            return self.receive()
+    def deliver(self, folders: Iterable[Path], *, final: bool = False) -> None:
+        self.ask(Parcel(self._outbox.changes(folders, with_data=final), self._outbox.left() if final else None))
 
+    def explained(self, failure: str) -> str:
+        return f"{failure}; on the Dask worker {socket.gethostname()}{without(self._mirror.missing_secrets())}"
 
-#: Does a task's work. It is a module's function, or a `partial` of one.
-Serve = Callable[[Link], object]
+    def git(self, folder: Path, *arguments: str) -> str:
+        return self.at_home(code_identity.git, folder.absolute(), *arguments) or ""
 
 
-def main() -> None:
-    """Serve the session on the descriptor in the first argument, if this is the Fencepost in the second."""
-    descriptor, wanted = int(sys.argv[1]), sys.argv[2]
-    os.set_inheritable(descriptor, False)
-    with Connection(descriptor) as connection, terminable(), contextlib.suppress(KeyboardInterrupt, EOFError):
-        end_with_caller()
-        # A worker that was upgraded while it ran still has the old code in its own process.
-        if (version := own_version.version()) != wanted:
-            connection.recv_bytes()
-            connection.send(f"it has fencepost {version}, and this machine has {wanted}")
-            return
-        project, scenario, store = pickle.loads(connection.recv_bytes())
-        with mirror.created(project) as copy:
-            copy.unpack()
-            copy.enter()
-            connection.send(_offer(copy.moved(scenario), copy))
-            link = Link(connection, copy, copy.moved(store))
-            link.outbox.skip(link.outbox.left())  # the scenario may be that of a stored run
-            if (serve := link.receive()) is not None:
-                serve(link)
+def without(secrets: list[Path]) -> str:
+    names = ", ".join(map(str, secrets[:3])) + ", ..." * (len(secrets) > 3)
+    return f" (files with secrets are not sent, and the worker has no {names})" if secrets else ""
+
+
+def serve(wanted: str, connection: Connection) -> None:
+    """Receive a project, make an offer, and run the task that follows, if this is the `wanted` Fencepost."""
+    # A worker that was upgraded while it ran still has the old code in its own process.
+    if (version := own_version.version()) != wanted:
+        connection.recv_bytes()
+        connection.send(f"it has fencepost {version}, and this machine has {wanted}")
+        return
+    project, scenario, store = connection.recv()
+    with mirror.created(project) as copy:
+        copy.unpack()
+        copy.enter()
+        link = _MirroredLink(connection, copy, copy.moved(store))
+        if (task := link.ask(_offer(copy.moved(scenario), copy))) is not None:
+            code_identity.ask_git = link.git
+            task.run(link)
 
 
 def _offer(scenario: Scenario, copy: Mirror) -> Offer:
     problems: list[str] = []
     found: Requirements = {}
     try:
-        child_process.find_modules(scenario)
+        find_modules(scenario)
         problems += requirements.unmet(scenario, copy)
         found = {} if problems else requirements.of(scenario, str(copy.root))
     except (PlaceError, ScenarioError, CredentialError, UnknownNameError, OSError) as problem:

@@ -34,7 +34,7 @@ from fencepost.findings.replayed import Replayed
 from fencepost.findings.sightings import CONFIRMED, REPLAY, Sighting
 from fencepost.replays import decision, edits, reports
 from fencepost.replays.terminal import Count
-from fencepost.replays.workers import Workers
+from fencepost.replays.workers import ProcessWorkers, Workers
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
@@ -47,7 +47,6 @@ from fencepost.store import layout
 from fencepost.suites import entry_tests, other_symptoms
 from fencepost.suites.entry_runner import entry_of
 from fencepost.suites.renamed_scenarios import is_successor
-from fencepost.suites.replay_workers import ProcessWorkers
 
 logger = logging.getLogger(__name__)
 

@@ -22,14 +22,14 @@ from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import disk_space
-from fencepost.suites import dask_workers, entry_tests, local_workers
+from fencepost.suites import entry_tests, parallel_runs
 from fencepost.suites.early_filing import EarlyFiling, NewBugs
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
 from fencepost.suites.short_budget import ShortBudget
 from fencepost.terminal_escaping import indented
-from fencepost.worker_pools import Engine
+from fencepost.worker_pools import Engine, Processes
 
 
 def run(
@@ -87,10 +87,9 @@ def run(
 
     if journal.interrupted:  # during the replays
         interrupted = True
-    elif engine is not None:
-        interrupted = dask_workers.run(plan, engine, store, spent_s, report, filing, budget.forecast)
-    elif jobs > 1:
-        interrupted = local_workers.run(plan, jobs, store, spent_s, report, filing, budget.forecast)
+    elif engine is not None or jobs > 1:
+        engine = engine or Processes(jobs)
+        interrupted = parallel_runs.run(plan, engine, store, spent_s, report, filing, budget.forecast)
     else:
         interrupted = _run_sequentially(
             plan, partial(_run_aloud, store, console, filing, verbose), console, spent_s, ended, budget

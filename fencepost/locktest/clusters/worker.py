@@ -10,19 +10,20 @@ import asyncio
 import contextlib
 import gc
 import logging
-import pickle
-import socket
-import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
+import os
+import signal
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from queue import SimpleQueue
 from typing import Any
 
 from checker.claims import node_exits
 from checker.history import Event
 from checker.severity import proves_itself
+from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
 from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
@@ -36,23 +37,20 @@ from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, ready_budget_s
-from fencepost.runs.warm_process import WarmProcess
 from fencepost.scenario import Scenario, container_fields, fault_plan
 from fencepost.store import layout
+from fencepost.workers.calls import Interrupter, Link, Workers
 from nemesis import targets
 from workloads.behaviours import steady
 
 #: The factor by which a cluster may take longer to start than one that runs alone.
 START_PATIENCE = 3
-_HEADER_BYTES = 4
 
 #: Calls a method of `_Cluster` by name, and returns its result. Raises PlaceError.
 Ask = Callable[..., Awaitable[Any]]
-#: Starts a worker, given the base scenario and the log file.
-Source = Callable[[Scenario, Path], contextlib.AbstractAsyncContextManager[Ask]]
 
 #: Where the workers of the current test come from.
-source: ContextVar[Source] = ContextVar("source")
+source: ContextVar[Workers] = ContextVar("source")
 
 logger = logging.getLogger(__name__)
 
@@ -90,45 +88,37 @@ class Worker:
 @contextlib.asynccontextmanager
 async def started(base: Scenario, log: Path) -> AsyncIterator[Worker]:
     """Start a worker for clusters with the fields of `base`. At the end, wait until it has stopped its cluster."""
-    async with forks() as own, source.get(own)(base, log) as ask:
-        yield Worker(ask)
+    loop = asyncio.get_running_loop()
+    requests = SimpleQueue[object]()
+    interrupter = Interrupter()
+    reply = loop.create_future()
 
+    def next_request(answer: object) -> object:
+        if answer is not None:
+            loop.call_soon_threadsafe(reply.set_result, answer)
+        return requests.get()
 
-@contextlib.asynccontextmanager
-async def forks() -> AsyncIterator[Source]:
-    """Yield a source of workers on this machine. They are forks of one process, which starts with the first."""
-    async with contextlib.aclosing(WarmProcess(_main)) as warm:
-        yield partial(_forked, warm)
+    async def ask(*request: object) -> Any:
+        nonlocal reply
+        reply = loop.create_future()
+        requests.put(request)
+        await asyncio.wait([reply, call], return_when=asyncio.FIRST_COMPLETED)
+        if not reply.done():
+            raise PlaceError(f"the cluster was lost: {call.exception() or 'its worker was stopped'}; see {log}")
+        failure, answer = reply.result()
+        if failure is not None:
+            raise PlaceError(failure)
+        return answer
 
-
-@contextlib.asynccontextmanager
-async def _forked(warm: WarmProcess, base: Scenario, log: Path) -> AsyncIterator[Ask]:
-    # The worker stops when its socket is closed, also if this process is killed.
-    async with warm.child(base, log) as (reader, writer):
-        _send(writer, (base, log))
-
-        async def ask(*request: object) -> Any:
-            _send(writer, request)
-            ended = f"the process of the cluster ended unexpectedly; see {log}", None
-            failure, answer = await _receive(reader) or ended
-            if failure is not None:
-                raise PlaceError(failure)
-            return answer
-
-        yield ask
-
-
-def _send(writer: asyncio.StreamWriter, message: object) -> None:
-    data = pickle.dumps(message)
-    writer.write(len(data).to_bytes(_HEADER_BYTES) + data)
-
-
-async def _receive(reader: asyncio.StreamReader) -> Any:
-    """Return the next message, or None if the other process has closed the connection."""
+    call = loop.run_in_executor(None, source.get().call, partial(_work, log), base, interrupter, next_request)
     try:
-        return pickle.loads(await reader.readexactly(int.from_bytes(await reader.readexactly(_HEADER_BYTES))))
-    except (EOFError, ConnectionError):
-        return None
+        yield Worker(ask)
+    finally:
+        requests.put(None)
+        if not reply.done():
+            interrupter.interrupt()
+        await uncancellable(asyncio.wait([call]))
+        call.exception()  # `ask` has reported it if it mattered
 
 
 class _Cluster:
@@ -140,10 +130,6 @@ class _Cluster:
         self._recovery_s = base.recovery_ns / 1e9
         self.service: Service | None = None
         self.launcher: Launcher | None = None
-
-    async def prepare(self) -> None:
-        """Build or install what another machine's test needs here."""
-        container_fields.prepare(self._base, logger.info)
 
     async def start(self, scenario: Scenario, folder: RunFolder, forks: bool, cover: bool) -> None:
         self.service = Service(_patient(scenario), folder)
@@ -199,44 +185,48 @@ def _patient(scenario: Scenario) -> Scenario:
     return replace(scenario, ready_timeout_ns=round(START_PATIENCE * ready_budget_s(scenario) * 1e9))
 
 
-async def answer_each(receive: Callable[[], Awaitable[Any]], answer: Callable[..., Coroutine[Any, Any, None]]) -> None:
-    """Answer requests until `receive` returns None, which cancels the latest."""
-    async with asyncio.TaskGroup() as group:
-        work = None
-        while (request := await receive()) is not None:
-            work = group.create_task(answer(*request))
-        if work is not None:
-            work.cancel()
-
-
-async def _serve(base: Scenario, channel: socket.socket) -> None:
-    reader, writer = await asyncio.open_connection(sock=channel)
-    cluster = _Cluster(base)
-
-    async def answer(method: str, *arguments: object) -> None:
+async def _answer_each(cluster: _Cluster, link: Link) -> None:
+    """Exchange each answer for the next request. A case's directory is delivered as soon as the case ends."""
+    answer: tuple[str | None, object] | None = None
+    while (request := await asyncio.to_thread(link.ask, answer)) is not None:
+        method, *arguments = request
+        folders = [one.path for one in arguments if isinstance(one, RunFolder)]
         try:
-            _send(writer, (None, await getattr(cluster, method)(*arguments)))
+            await asyncio.to_thread(link.fetch, folders)
+            answer = None, await getattr(cluster, method)(*arguments)
         except (PhaseError, PlaceError) as problem:
-            _send(writer, (str(problem), None))
+            answer = link.explained(str(problem)), None
         except Exception as problem:
             logger.exception("%s failed", method)
-            _send(writer, (redact(f"{type(problem).__name__}: {problem}"), None))
+            answer = redact(f"{type(problem).__name__}: {problem}"), None
+        finally:
+            if method == "record":
+                await asyncio.to_thread(link.deliver, folders)
 
+
+async def _serve(base: Scenario, log: Path, link: Link) -> None:
+    cluster = _Cluster(base)
+    answering = asyncio.create_task(_answer_each(cluster, link))
+    # A second cancellation would interrupt the healing of the case's faults.
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, lambda: answering.cancelling() or answering.cancel())
     try:
-        await answer_each(partial(_receive, reader), answer)
+        with contextlib.suppress(asyncio.CancelledError):
+            await answering
     finally:
-        writer.close()
         if cluster.launcher is not None:
             await cluster.launcher.close()
         for problem in [] if cluster.service is None else await cluster.service.close():
-            print(problem, file=sys.stderr)
+            logger.error("%s", problem)
+        link.deliver([log.parent])
 
 
-def _main(channel: socket.socket) -> None:
-    if header := channel.recv(_HEADER_BYTES, socket.MSG_WAITALL):
-        base, log = pickle.loads(channel.recv(int.from_bytes(header), socket.MSG_WAITALL))
-        with layout.logging_to(log), event_loop.responsive():
-            if userns_fork.is_needed(base):
-                userns_fork.run(lambda: event_loop.run(_serve(base, channel)))
-            else:
-                event_loop.run(_serve(base, channel))
+def _work(log: Path, base: Scenario, link: Link) -> None:
+    log.parent.mkdir(parents=True, exist_ok=True)
+    with log.open("ab") as errors, layout.logging_to(log), event_loop.responsive():
+        os.dup2(errors.fileno(), 2)
+        if link.is_remote:
+            container_fields.prepare(base, logger.info)
+        if userns_fork.is_needed(base):
+            userns_fork.run(lambda: event_loop.run(_serve(base, log, link)))
+        else:
+            event_loop.run(_serve(base, log, link))

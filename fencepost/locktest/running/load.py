@@ -26,7 +26,7 @@ from checker import cgroups
 from checker.events import NEMESIS, Event
 from checker.parallel import usable_cpus
 from checker.timeline import BUSY, NANOSECONDS
-from fencepost.remote.sessions import Workers
+from fencepost.remote.sessions import DaskWorkers
 
 #: The machine is busy while a timer of TICK_S takes twice as long, and for CALM_S after a process has waited for a CPU.
 TICK_S, CALM_S = 0.04, 1.5
@@ -146,7 +146,7 @@ class Load:
         self.clusters_max = min(jobs or CLUSTERS_MAX, CLUSTERS_MAX, cores * CLUSTERS_PER_CORE)
         self._room = ClusterRoom(cores, cores if light else clusters_min)
         #: If set, each thread of its workers has room for one cluster.
-        self.dask: Workers | None = None
+        self.dask: DaskWorkers | None = None
         #: How many cases run even on a busy machine. A user's own service has yet to show that it carries them.
         self._minimum = self._share if light else min(self._share, cores)
         self._calm = True

@@ -175,7 +175,7 @@ class Reduction:
             economy = reducer.Economy(
                 self._has_time_for, self._give_up, self._needs_experiment, self._lookahead.foresee
             )
-            with contextlib.closing(self._lookahead):
+            with contextlib.closing(self._clusters.workers), contextlib.closing(self._lookahead):
                 found = reducer.reduce(outlines, self._perform, economy)
             # A busy machine can cause any symptom once.
             if found is None or not (found.has_recurred or proves_itself(self._finding.claim)):

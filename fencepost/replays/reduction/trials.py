@@ -1,17 +1,9 @@
-"""Runs a reduction's trials on fresh clusters, here or in the background.
-
-A run needs the main thread for its signals, so a trial in the background gets a process. That is a new interpreter,
-since a fork is unsafe beside the threads of a test's display. A trial's clients are never forks either.
-"""
+"""Runs a reduction's trials on fresh clusters, here or in workers. A trial's clients are never forks."""
 
 from __future__ import annotations
 
 import math
-import os
-import pickle
 import statistics
-import subprocess
-import tempfile
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -27,7 +19,6 @@ from checker.faults.disturbed_time import USUAL_STALLS_NS, covered_ns
 from checker.parallel import usable_cpus
 from checker.timeline import Timeline
 from cluster import places
-from fencepost.command_hints import CALLED
 from fencepost.exits import UserError
 from fencepost.replays.driver import try_once
 from fencepost.replays.reduction import trial_end
@@ -35,11 +26,13 @@ from fencepost.replays.reduction.lookahead import Wanted
 from fencepost.replays.reduction.outline import Outline
 from fencepost.replays.reduction.reducer import OutOfTimeError
 from fencepost.replays.trial import Shown, Trial, judge
-from fencepost.runs import child_process
+from fencepost.runs.event_loop import DaemonThreadExecutor
 from fencepost.runs.interrupts import TIME_WAS_UP
 from fencepost.scenario import Scenario, ScenarioError, fixed_addresses
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.store import layout
+from fencepost.workers.calls import Interrupter, Link
+from fencepost.workers.local import LocalWorkers
 
 #: More trials would look so far ahead that one result makes most of them useless.
 WIDTH_MAX = 4
@@ -95,6 +88,8 @@ class FreshClusters:
         self._prepare = prepare
         self._until = until
         self._started = 0
+        #: The owner must close them.
+        self.workers = LocalWorkers()
         #: Of the trials whose results were used.
         self.durations_s: list[float] = []
 
@@ -106,9 +101,9 @@ class FreshClusters:
         attempt, scenario = self._next(wanted)
         return attempt.run(scenario)
 
-    def start(self, wanted: Wanted[Outline]) -> TrialProcess | None:
+    def start(self, wanted: Wanted[Outline]) -> _Background | None:
         try:
-            return TrialProcess(*self._next(wanted))
+            return _Background(self.workers, *self._next(wanted))
         except (OutOfTimeError, ScenarioError, UserError, OSError):  # `run` meets it if the trial is needed
             return None
 
@@ -141,46 +136,22 @@ def is_starved(timeline: Timeline, length_ns: int) -> bool:
     return starved_ns > max(USUAL_STALLS_NS, STARVED_SHARE * length_ns)
 
 
-class TrialProcess:
-    """A trial in a session of its own, which a terminal's signals do not reach. It stops if this process dies."""
+class _Background:
+    """A trial in a worker."""
 
-    def __init__(self, attempt: Attempt, scenario: Scenario) -> None:
-        self._answer = tempfile.TemporaryFile()  # noqa: SIM115 (`stop` or `result` closes it)
-        descriptor = self._answer.fileno()
-        request = child_process.request(scenario, partial(_answer, descriptor, attempt))
-        self._process = subprocess.Popen(
-            child_process.COMMAND,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            pass_fds=(descriptor,),
-            env={**os.environ, CALLED: "1"},  # a run heals and stops when its standard input is closed
-            start_new_session=True,
-        )
-        assert self._process.stdin is not None
-        self._input = self._process.stdin
-        self._input.write(request)
-        self._input.flush()
-
-    def has_ended(self) -> bool:
-        if self._process.poll() is None:
-            return False
-        self._input.close()
-        return True
-
-    def stop(self) -> None:
-        self._answer.close()
-        self._process.terminate()
+    def __init__(self, workers: LocalWorkers, attempt: Attempt, scenario: Scenario) -> None:
+        interrupter = Interrupter()
+        self._call = DaemonThreadExecutor().submit(workers.call, partial(_work, attempt), scenario, interrupter)
+        self.has_ended = self._call.done
+        self.stop = interrupter.interrupt
 
     def result(self) -> Result:
-        with self._answer as file:
-            if self._process.returncode != 0:
-                return f"its process exited with exit code {self._process.returncode}"
-            file.seek(0)
-            result: Result = pickle.load(file)
-            return result
+        try:
+            return self._call.result()
+        except (UserError, OSError) as problem:
+            return str(problem)
 
 
-def _answer(descriptor: int, attempt: Attempt, scenario: Scenario) -> None:
-    with layout.keeping_latest(), os.fdopen(descriptor, "wb") as file:
-        pickle.dump(attempt.run(scenario), file)
+def _work(attempt: Attempt, scenario: Scenario, _: Link) -> Result:
+    with layout.keeping_latest():
+        return attempt.run(scenario)

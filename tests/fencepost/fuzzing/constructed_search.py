@@ -55,7 +55,6 @@ def searching(started, kinds):
         mock.patch.object(runner, "_prepare", return_value=None),
         mock.patch.object(strategies, "Service", return_value=service),
         mock.patch.object(case_directories, "record_subject", lambda _, folder, __: folder.code.mkdir()),
-        mock.patch.object(worker, "forks", contextlib.nullcontext),
         mock.patch.object(worker, "started", started),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch.object(periods, "usable_kinds", return_value=list(kinds)),

@@ -54,7 +54,7 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
         results = {"claims": {"fencing": {"verdict": verdict}, "told": {"verdict": "unknown"}}}
         return Entry(job.entry.file, scenario.name, Status.PASSED, results=results)
 
-    monkeypatch.setattr(per_seed.local_workers, "run", run)
+    monkeypatch.setattr(per_seed.parallel_runs, "run", run)
 
     def searched(*, keep_going: bool, for_s: float | None = None) -> list[tuple[int, tuple[str, ...]]]:
         found = []

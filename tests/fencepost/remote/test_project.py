@@ -196,11 +196,12 @@ def test_results_get_local_paths_and_a_directory_of_their_own(tmp_path):
     write({there / "report.html": f"repro {there}/repro.yaml", there / "nodes/n1/data/f": str(root), there / "t": ""})
     os.link(there / "report.html", there / "copy.html")
     outbox, inbox = Outbox(there.parents[1]), Inbox(store, root, inputs.SHIPPED)
-    message = inbox.open(Parcel({"folder": there, "text": f"see {there}"}, outbox.changes([there])))
+    inbox.open(Parcel(outbox.changes([there])))
+    message = inbox.localized({"folder": there, "text": f"see {there}"})
     here = message["folder"]
     assert (here.parent, here != taken, message["text"]) == (taken.parent, True, f"see {here}")
     assert {(here / name).read_text() for name in ("report.html", "copy.html")} == {f"repro {here}/repro.yaml"}
     assert (list(taken.iterdir()), (here / "nodes").exists(), outbox.changes([there])) == ([], False, {})
     (there / "t").unlink()
-    inbox.open(Parcel(None, outbox.changes([there], with_data=True), outbox.left()))
+    inbox.open(Parcel(outbox.changes([there], with_data=True), outbox.left()))
     assert ((here / "t").exists(), (here / "nodes/n1/data/f").read_text()) == (False, str(root))

@@ -161,11 +161,12 @@ def test_no_trial_starts_that_would_end_too_late(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_process_returns_its_trial_and_a_killed_one_is_no_evidence(tmp_path):
+def test_a_process_returns_its_trial_and_a_stopped_one_is_no_evidence(tmp_path):
     fresh = clusters(tmp_path)
-    whole, killed = fresh.start(Wanted(OUTLINE, 1)), fresh.start(Wanted(OUTLINE, 1))
-    killed._process.kill()
-    until(lambda: whole.has_ended() and killed.has_ended(), "both trials end")
+    whole, stopped = fresh.start(Wanted(OUTLINE, 1)), fresh.start(Wanted(OUTLINE, 1))
+    stopped.stop()
+    until(lambda: whole.has_ended() and stopped.has_ended(), "both trials end")
+    fresh.workers.close()
     result = whole.result()
     assert (result.trial.shown, fresh.is_disturbed(result)) == (Shown.SAME_BUG, False)
-    assert fresh.is_disturbed(killed.result())
+    assert fresh.is_disturbed(stopped.result())

@@ -1,14 +1,12 @@
 """A suite whose time is too short says so while it runs, with a time that suffices."""
 
 import re
-from multiprocessing import Pipe
 from types import SimpleNamespace
 
 import pytest
 
 from fencepost.locktest.planning import time_needed
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.suites import local_workers
 from fencepost.suites.planning import Plan
 from fencepost.suites.short_budget import ShortBudget
 from tests.fencepost.audit.calm_scenario import CALM
@@ -36,18 +34,16 @@ def test_scenarios_that_cannot_fit_are_reported_before_the_first_run(tmp_path, p
     assert advised_s(warnings) == advice
 
 
-def test_the_forecast_of_a_test_in_another_process_gives_a_time_for_the_whole_suite(tmp_path):
+def test_the_forecast_of_a_test_gives_a_time_for_the_whole_suite(tmp_path):
     (file := tmp_path / "test.yaml").write_text("library: redis-py\ntest: {}\n")
     entries, warnings = [SuiteEntry(file)] * 2, []
     plan = Plan(entries, seed=0, budget_s=360)
     job, budget = plan.next(0), ShortBudget(plan, warnings.append)
     progress, agenda, now = started()
-    ours, theirs = Pipe(duplex=False)
-    with theirs, time_needed.reported_to(theirs.send):
+    with time_needed.reported_to(lambda seconds: budget.forecast(job, seconds)):
         for required_s in (100, 160, 160):  # the total stays the same
             now[0], agenda.required_s, agenda.needed_s, agenda.spare_s = 40, required_s, 780, 130
             progress.forecast()
-    local_workers._receive(ours, job, budget.forecast)
     [suite_s] = advised_s(warnings)
     assert 400e9 <= Plan(entries, seed=0, budget_s=suite_s).next(0).entry.budget_ns < 460e9
     budget.tested(job, SimpleNamespace(needs_s=None))

@@ -150,7 +150,6 @@ def replaying(runs):
         mock.patch.object(userns_fork, "is_needed", return_value=False),
         mock.patch.object(strategies, "Service", return_value=server),
         mock.patch.object(strategies, "started", return_value=contextlib.nullcontext(server)),
-        mock.patch.object(worker, "forks", contextlib.nullcontext),
         mock.patch.object(worker, "started", return_value=contextlib.nullcontext(cluster)),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
