@@ -28,7 +28,7 @@ HAS_PASSWORD, HAS_LITERAL = "contains one of the run's secrets", "contains a pas
 _KEY_NAME = re.compile(r"id_(rsa|dsa|ecdsa|ed25519)(_sk)?|.*\.(key|p8|p12|pfx|ppk|jks|jceks|keystore|keytab)")
 _PASSWORD_NAME = re.compile(
     r"(.*[._-])?(passwords?|passwd|passphrase|pgpass|htpasswd|netrc|secrets?|credentials)"
-    r"(\.(txt|json|ya?ml|toml|ini|cfg|conf|properties))?|.*\.env|\.env\..*"
+    r"(\.(txt|json|ya?ml|toml|ini|cfg|conf|properties))?|.*\.env|\.env\..*|\.envrc|\.pypirc|.*\.tf(vars|state)(\..*)?"
 )
 #: Code that parses keys has the header alone. In a key, base64 follows, perhaps inside string literals.
 _KEY_TEXT = (

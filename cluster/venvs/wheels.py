@@ -49,7 +49,8 @@ def of(source: Path, python: Interpreter, cache: Path, say: Callable[[str], obje
     commit, modified = code_identity.commit_of(source)
     # Build backends may derive the version from the commit and its tags.
     tag = code_identity.git(source, "describe", "--tags", "--always") if source.is_dir() else ""
-    entry = cache / "builds" / key(source.name, digest, tag, python)
+    sent = prebuilt(source).glob("*.whl")  # it may have come without its sources
+    entry = cache / "builds" / key(source.name, digest, tag, python, *map(code_identity.digest, sent))
     with locked(cache / "builds" / key(source)), locked(entry):
         if not entry.exists() or not (cache / entry.read_text("utf-8")).is_file():
             with tempfile.TemporaryDirectory(dir=entry.parent) as scratch:

@@ -6,14 +6,18 @@ import contextlib
 import itertools
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import workloads
 from cluster import code_identity, registry, systems, venvs
+from cluster.libraries.program_adapter import Program, matches
 from cluster.pip_requirements import is_folder, split_extras
 from cluster.venvs.wheels import Wheel
+from fencepost import secret_files
+from fencepost.remote import settings
+from fencepost.remote.settings import text_of
 from fencepost.runs.provenance import source_files
 from fencepost.scenario import Scenario, adapters, container_fields, container_replay
 
@@ -21,29 +25,46 @@ from fencepost.scenario import Scenario, adapters, container_fields, container_r
 SHIPPED = Path(workloads.__file__).resolve().parent
 #: A directory that holds more is not one project, such as a home directory. Only the files that are named go along.
 NEARBY_FILES_MAX, NEARBY_BYTES_MAX = 5000, 20_000_000
-#: A larger file is no source code, and is not searched for the names of others.
-TEXT_BYTES_MAX = 1_000_000
 
 #: A mount of one of these, by its absolute path, means that of whichever machine runs the containers.
 _OF_THE_MACHINE = re.compile(r"/(dev|etc|lib\w*|proc|run|sys|usr|var/run)(/|$)")
-_RELATIVE_PATH = re.compile(r"(?<![\w./~-])[\w.][\w./-]{0,200}")
-_VARIABLE = re.compile(r"""["'${]([A-Z][A-Z0-9_]+)\b""")
+_COPY = re.compile(r"(?im)^\s*(?:COPY|ADD)\s+(?!.*--from=)(.*)\s\S+\s*$")
+#: Source code cannot run without the passwords that are written into it.
+CODE = (".py", ".go", ".rs", ".java", ".kt", ".cs", ".js", ".mjs", ".ts", ".rb", ".php", ".c", ".cc", ".cpp", ".h")
+#: These name files and variables without reading them.
+_NO_CODE = re.compile(r"\..*|.*\.(md|rst|txt)")
 
 
 class Input(NamedTuple):
-    """A file or directory that a run needs, and its files. These are listed only when they are asked for."""
+    """A file or directory that a run needs.
+
+    The user has chosen the `named` ones. The `others` merely lie in it, and stay here if they are ignored or secret.
+    If a container `sees_all` of them, a run without one may be the run of another service.
+    """
 
     path: Path
-    files: Iterable[Path]
+    named: Iterable[Path] = ()
+    others: Iterable[Path] = ()
+    sees_all: bool = False
 
     @staticmethod
     def of(path: Path) -> Input:
         """Return a file, or a directory of source code."""
-        return Input(path, code_identity.source_files(path) if path.is_dir() else [path])
+        return Input(path, others=code_identity.source_files(path))
 
 
-def required(scenario: Scenario) -> Iterator[Input]:
-    """Yield what the scenario, its adapter and its Compose project name. Raises PlaceError, OSError."""
+def ignored_in(folder: Path) -> Callable[[Path], bool]:
+    """Return a test of whether Git ignores a path below a directory. Below an ignored directory, none counts."""
+    listed = code_identity.git(folder, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory")
+    ignored = {folder / name for name in listed.split("\0")} - {folder}
+    return lambda path: not ignored.isdisjoint((path, *path.parents))
+
+
+def required(scenario: Scenario, built: Collection[Path] = ()) -> Iterator[Input]:
+    """Yield what the scenario, its adapter and its Compose project name. Raises PlaceError, OSError.
+
+    The directories of the packages that are `built` are needed without their files.
+    """
     tls = scenario.tls
     named = [scenario.path, scenario.hosts, scenario.auth.password_file, *((tls.ca, tls.cert, tls.key) if tls else ())]
     paths = [*map(Path, filter(None, named)), *_sources(scenario), *_artefacts(scenario), *_compose_files(scenario)]
@@ -51,24 +72,28 @@ def required(scenario: Scenario) -> Iterator[Input]:
         paths += [run.versions, run.requirements, run.code]
     # The adapter knows only its real path, but the scenario's may lead through links.
     beside = Path() if scenario.path is None else scenario.path.parent
-    routes = (Input(folder / Path(scenario.library or "").parent, ()) for folder in (beside, Path()))
-    plain = map(Input.of, paths)
+    routes = (Input(folder / Path(scenario.library or "").parent) for folder in (beside, Path()))
+    plain = (Input(path) if path.resolve() in built else Input.of(path) for path in paths)
     yield from (
         one for one in (*routes, *plain, *_of_containers(scenario)) if one.path.exists() and not is_shipped(one.path)
     )
 
 
+def mentioned(scenario: Scenario, packages: Mapping[Path, Wheel]) -> Iterator[Path]:
+    """Yield the files that the code, its local packages or the Compose files name."""
+    for file in (*_code(scenario), *itertools.filterfalse(is_shipped, _compose_files(scenario))):
+        yield from settings.files(text_of(file), file.parent, Path.cwd())
+    for source, wheel in packages.items():
+        yield from settings.files(text_of(wheel.file), source, Path.cwd())
+
+
 def optional(scenario: Scenario) -> Iterator[Path]:
-    """Yield the files that code may open without naming them to Fencepost: those that it mentions, and those nearby."""
-    code = [file for file in (*_sources(scenario), *_compose_files(scenario)) if not is_shipped(file)]
-    for file in code:
-        yield from _mentioned(file, file.parent)
-        yield from _mentioned(file, Path.cwd())
-    yield from (file.with_name(".env") for file in _compose_files(scenario) if file.with_name(".env").is_file())
-    if scenario.deployment is not None and Path(".env").is_file():
+    """Yield the files that code may open without naming them, and those whose effect a worker's check compares."""
+    yield from (file.with_name(".env") for file in _compose_files(scenario))
+    if scenario.deployment is not None:
         yield Path(".env")
     if scenario.on_hosts and scenario.hosts is not None:
-        yield from _mentioned(Path(scenario.hosts), Path(scenario.hosts).parent)
+        yield from settings.files(text_of(Path(scenario.hosts)), Path(scenario.hosts).parent)
     adapter = adapters.for_scenario(scenario)
     for folder in dict.fromkeys([*([adapter.root] if adapter else []), *import_path(scenario)]):
         yield from () if is_shipped(folder) else _nearby(folder)
@@ -83,13 +108,22 @@ def local_packages(scenario: Scenario) -> dict[Path, Wheel]:
     return {}
 
 
-def variables(scenario: Scenario) -> set[str]:
+def variables(scenario: Scenario, packages: Mapping[Path, Wheel]) -> set[str]:
     """Return the names of the environment's variables that the scenario's code or containers may read."""
-    names = {name for file in _sources(scenario) if not is_shipped(file) for name in _VARIABLE.findall(_text(file))}
-    # A path, such as that in JAVA_HOME, is about this machine.
-    own = {name for name in names.intersection(os.environ) if not os.environ[name].startswith("/")}
+    names = settings.variables(map(text_of, [*_code(scenario), *(wheel.file for wheel in packages.values())]))
+    own = {name for name in names if not _is_about_the_machine(os.environ[name])}
     of_containers = set() if scenario.deployment is None else container_replay.set_variables(scenario.deployment)
     return own.difference(container_replay.OF_THE_MACHINE) | of_containers
+
+
+def _is_about_the_machine(value: str) -> bool:
+    """Return whether a value is a directory outside the project, such as that in JAVA_HOME, or a list of those."""
+    path = Path(value.partition(os.pathsep)[0])
+    return path.is_absolute() and os.path.isdir(path) and not path.is_relative_to(Path.cwd())
+
+
+def _code(scenario: Scenario) -> list[Path]:
+    return [file for file in _sources(scenario) if not (is_shipped(file) or _NO_CODE.fullmatch(file.name))]
 
 
 def import_path(scenario: Scenario) -> list[Path]:
@@ -108,7 +142,7 @@ def _sources(scenario: Scenario) -> list[Path]:
     """Return the files of the adapter and of the user's system and place modules."""
     found: list[Path] = []
     if (adapter := adapters.for_scenario(scenario)) is not None and adapter.program is not None:
-        found += [*adapter.program.sources(), *filter(Path.is_file, adapter.program.named_files())]
+        found += _of_program(adapter.program)
     elif adapter is not None:
         found += source_files.of_module(adapter.file, adapter.root)
     for name in filter(registry.is_own, (scenario.system, scenario.place)):
@@ -121,6 +155,19 @@ def _sources(scenario: Scenario) -> list[Path]:
             )
             found += (one for file in files if file.is_file() for one in source_files.of_module(file, home))
     return found
+
+
+def _of_program(program: Program) -> list[Path]:
+    """Return a program's files. Without `sources`, those of a built one would be its whole directory."""
+    folder = program.file.parent
+    patterns = {folder / name for one in program.source_patterns for name in matches(one, folder)} - {folder}
+    is_ignored = ignored_in(folder)
+    chosen = [program.file, *filter(Path.is_file, program.named_files())]
+    for file in program.sources():
+        is_private = is_ignored(file) or (file.suffix not in CODE and secret_files.suspicion(file))
+        if not is_private or patterns.intersection((file, *file.parents)):
+            chosen.append(file)
+    return chosen
 
 
 def _artefacts(scenario: Scenario) -> Iterator[Path]:
@@ -146,7 +193,8 @@ def _compose_files(scenario: Scenario) -> list[Path]:
 
     files = list(map(Path, project.with_override(scenario.deployment.files)))
     for file in files:
-        files += (one for one in _mentioned(file, file.parent) if one.suffix in (".yaml", ".yml") and one not in files)
+        named = settings.files(text_of(file), file.parent)
+        files += (one for one in named if one.suffix in (".yaml", ".yml") and one not in files)
     return files
 
 
@@ -157,31 +205,40 @@ def _of_containers(scenario: Scenario) -> Iterator[Input]:
         return
     from cluster.places.docker.compose import project  # the Docker SDK is slow to import
 
-    loaded, written = project.load(deployment, reuse=True), "".join(map(_text, _compose_files(scenario)))
+    loaded, written = project.load(deployment, reuse=True), "".join(map(text_of, _compose_files(scenario)))
     sources = [one.get("file") for kind in ("configs", "secrets") for one in (loaded.get(kind) or {}).values() if one]
     for service in loaded["services"].values():
         sources += [mount["source"] for mount in service["volumes"] if mount["type"] == "bind"]
         yield from _of_build(service["build"]) if "build" in service else ()
     for source in filter(None, sources):
         if not (_OF_THE_MACHINE.match(source) and source in written):
-            yield Input(_path(source), _below(_path(source)))
+            top = _path(source)
+            yield Input(top, itertools.filterfalse(ignored_in(top), _below(top)), _below(top), sees_all=True)
 
 
 def _of_build(build: dict[str, Any]) -> Iterator[Input]:
     contexts = build["context"], *build.get("additional_contexts", {}).values()
     dockerfile = _path(build["context"]) / build.get("dockerfile", "Dockerfile")
     own_rules = Path(f"{dockerfile}.dockerignore")
-    yield from (Input(file, [file]) for file in (dockerfile, own_rules))
+    yield from map(Input, (dockerfile, own_rules))
+    steps = (build.get("dockerfile_inline") or text_of(dockerfile)).replace("\\\n", " ")
+    words = re.findall(r'[^\s",\[\]]+', " ".join(_COPY.findall(steps)))
+    copied = {os.path.normpath(word.lstrip("/")) for word in words if not word.startswith("--")}
+    # A variable, a mount or a further context may stand for any file.
+    sees_all = bool(copied & {".", "*"}) or "$" in "".join(copied) or "type=bind" in steps or len(contexts) > 1
     for context in map(_path, filter(os.path.isabs, contexts)):  # the others are URLs and images
         rules = own_rules if own_rules.is_file() else context / ".dockerignore"
-        yield Input(rules, [rules])
-        yield Input(context, _in_context(context, rules))
+        yield Input(rules)
+        files = list(_in_context(context, rules))
+        tops = {context / name for pattern in copied - {".", "*"} for name in matches(pattern, context)}
+        named = [file for file in files if tops.intersection((file, *file.parents))]
+        yield Input(context, named, files, sees_all)
 
 
 def _in_context(context: Path, rules: Path) -> Iterator[Path]:
     from docker.utils.build import exclude_paths
 
-    lines = (line.strip() for line in _text(rules).splitlines())
+    lines = (line.strip() for line in text_of(rules).splitlines())
     included = exclude_paths(context, [line for line in lines if line and not line.startswith("#")])
     yield from (path for path in _below(context) if os.path.relpath(path, context) in included)
 
@@ -196,26 +253,11 @@ def _below(top: Path) -> Iterator[Path]:
 
 def _nearby(folder: Path) -> list[Path]:
     """Return the visible files in a directory that Git does not ignore; none if they are too many."""
-    listed = code_identity.git(folder, "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
-    known = {folder / name for name in listed if name}
-    files = (file for file in code_identity.source_files(folder) if file in known or not known)
+    files = itertools.filterfalse(ignored_in(folder), code_identity.source_files(folder))
     visible = (file for file in files if not any(part.startswith(".") for part in file.relative_to(folder).parts))
     found = list(itertools.islice(visible, NEARBY_FILES_MAX + 1))
     fits = len(found) <= NEARBY_FILES_MAX and sum(file.stat().st_size for file in found) <= NEARBY_BYTES_MAX
     return found if fits else []
-
-
-def _mentioned(file: Path, folder: Path) -> list[Path]:
-    """Return the files whose paths, relative to `folder`, appear in a file's text."""
-    words = (word for word in sorted(set(_RELATIVE_PATH.findall(_text(file)))) if "." in word or "/" in word)
-    return [Path(os.path.normpath(folder / word)) for word in words if os.path.isfile(folder / word)]
-
-
-def _text(file: Path) -> str:
-    with contextlib.suppress(OSError):
-        if file.stat().st_size <= TEXT_BYTES_MAX:
-            return file.read_bytes().replace(b"\0", b"").decode("utf-8-sig", "replace")  # Windows tools write UTF-16
-    return ""
 
 
 def _path(resolved: str) -> Path:

@@ -2,22 +2,24 @@
 
 Dask's connections are not encrypted by default, so secrets stay here: private keys, files of passwords, and secret
 variables. A worker needs its own, under the same paths and names. A password that is written into the code or into a
-file that the containers mount goes along, because nothing could run without that file.
+file that the containers mount goes along, because nothing could run without that file. What Git ignores stays here too,
+unless the user has named it.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import zipfile
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
 from cluster import code_identity, redaction, secret_forms
-from cluster.venvs import wheels
+from cluster.venvs import project_settings, wheels
 from fencepost import secret_files
-from fencepost.remote import inputs
-from fencepost.scenario import Scenario
+from fencepost.remote import inputs, settings
+from fencepost.scenario import Scenario, container_replay
 from fencepost.worker_pools import EngineError
 
 #: Every task gets the whole project through the scheduler's memory.
@@ -58,10 +60,12 @@ class Project:
     folders: set[Path] = field(default_factory=set)
     #: The target of each symbolic link, as it is written.
     links: dict[Path, str] = field(default_factory=dict)
-    #: The files with secrets, and those of them without which nothing can run.
+    #: The files that stay here, for which a worker uses its own copies.
     withheld: set[Path] = field(default_factory=set)
-    required_secrets: set[Path] = field(default_factory=set)
+    #: Those that a worker must have, each with its `settings.digest` unless it has nothing but a secret.
+    required_secrets: dict[Path, str | None] = field(default_factory=dict)
     variables: dict[str, str] = field(default_factory=dict)
+    #: Those of which a worker needs its own: secrets, and paths of this machine.
     secret_variables: set[str] = field(default_factory=set)
 
     @staticmethod
@@ -73,21 +77,42 @@ class Project:
         passwords = [Path(scenario.auth.password_file)] if scenario.auth.password_file else []
         packer = _Packer(project, passwords)
         packer.add(Path.cwd())
-        for needed in inputs.required(scenario):
+        packages = inputs.local_packages(scenario)
+        # uv reads the sources of a project with its settings, to resolve its dependencies.
+        is_resolved_by_uv = project_settings.uv_root(packages) is not None
+        built = []
+        for source, wheel in packages.items():
+            # A build may take its version and its files from Git, which the worker does not have.
+            is_sent = wheel.is_portable and secret_files.suspicious_content(wheel.file) is None
+            if is_sent:
+                project.files[wheels.prebuilt(source.resolve()) / wheel.file.name] = File.read(wheel.file)
+            if is_sent and not is_resolved_by_uv:
+                built.append(source.resolve())
+                packer.add_required(inputs.Input(source))
+            else:
+                packer.add_required(inputs.Input.of(source)._replace(named=_packed(source, wheel.file)))
+        for needed in inputs.required(scenario, built):
             packer.add_required(needed)
+        for file in inputs.mentioned(scenario, packages):
+            packer.demand(packer.add(file))
         for file in inputs.optional(scenario):
             packer.add(file)
-        for source, wheel in inputs.local_packages(scenario).items():
-            packer.add_required(inputs.Input.of(source))  # it may be the dependency of another
-            # A build may take its version and its files from Git, which the worker does not have.
-            if wheel.is_portable and secret_files.suspicious_content(wheel.file) is None:
-                project.files[wheels.prebuilt(source.resolve()) / wheel.file.name] = File.read(wheel.file)
-        for name in inputs.variables(scenario):
-            if _is_secret(name, value := os.environ[name], scenario):
+        for name in inputs.variables(scenario, packages):
+            value = os.environ[name]
+            if _stays_here(name, value, scenario):
                 project.secret_variables.add(name)
             else:
                 project.variables[name] = value
+                if os.path.isfile(value):
+                    packer.demand(packer.add(Path(value)))
         return project
+
+
+def _packed(source: Path, wheel: Path) -> list[Path]:
+    """Return the files of a package's directory that its wheel contains. Git may ignore generated ones."""
+    with zipfile.ZipFile(wheel) as archive:
+        members = tuple(f"/{name}" for name in archive.namelist())
+    return [file for file in code_identity.source_files(source) if file.as_posix().endswith(members)]
 
 
 class _Packer:
@@ -97,28 +122,46 @@ class _Packer:
         self._bytes = 0
 
     def add_required(self, needed: inputs.Input) -> None:
-        real = self.add(needed.path, is_required=True)
-        if real in self._project.withheld:
-            self._project.required_secrets.add(real)
+        self.demand(real := self.add(needed.path, is_required=True))
         if (repository := code_identity.repository_of(real)) is not None:
             self._project.folders.add(repository / ".git")  # replays find the working copy by its place in there
-        for path in needed.files:
-            self.add(path, is_required=True)
-            if self._bytes > BYTES_MAX:
-                remedy = "leave out what the run does not need, as with a .dockerignore, or put it into an image"
-                raise EngineError(f"with {needed.path}, the project exceeds {BYTES_MAX // 10**6} MB: {remedy}")
+        seen = [self.add(path, is_required=True) for path in needed.named]
+        if real.is_dir():
+            is_ignored = inputs.ignored_in(needed.path)
+            for path in needed.others:
+                is_code = path.suffix in inputs.CODE
+                if needed.sees_all and path.suffix not in (".pyc", ".log"):
+                    seen.append(self.add(path, is_required=is_code, is_ignored=is_ignored(path)))
+                elif not is_ignored(path):
+                    self.add(path, is_required=is_code)
+        for file in self._project.withheld.intersection(seen):
+            # A service fails without a key that it needs, but may start without its settings.
+            if secret_files.suspicion(file) != secret_files.PRIVATE_KEY:
+                self.demand(file)
 
-    def add(self, path: Path, *, is_required: bool = False) -> Path:
+    def demand(self, file: Path) -> None:
+        """Accept only workers that have their own copy of a file, if it is withheld."""
+        if file in self._project.withheld:
+            reason = secret_files.suspicion(file, self._password_files)
+            has_settings = reason in (None, secret_files.HAS_LITERAL) or _VARIABLES_FILE.fullmatch(file.name)
+            self._project.required_secrets[file] = settings.digest(file) if has_settings else None
+
+    def add(self, path: Path, *, is_required: bool = False, is_ignored: bool = False) -> Path:
         """Add a file or an empty directory, and the links on the way to it. Return its real path."""
         project, real = self._project, self._follow(path.absolute())
         if real.is_dir():
             project.folders.add(real)
         elif real.is_file() and real not in project.files and os.access(real, os.R_OK):
-            if self._is_withheld(path, is_required=is_required):
+            if is_ignored or self._is_withheld(path, is_required=is_required):
                 project.withheld.add(real)
-            else:
-                project.files[real] = File.read(real)
-                self._bytes += len(project.files[real].content)
+                return real
+            self._bytes += real.stat().st_size
+            if self._bytes > BYTES_MAX:
+                remedy = "list what no run needs in .gitignore, or for an image in .dockerignore"
+                raise EngineError(f"with {path}, the project exceeds {BYTES_MAX // 10**6} MB: {remedy}")
+            project.files[real] = File.read(real)
+            project.withheld.discard(real)
+            project.required_secrets.pop(real, None)
         return real
 
     def _follow(self, path: Path) -> Path:
@@ -144,7 +187,10 @@ class _Packer:
         return reason is not None and not (is_required and is_written_into)
 
 
-def _is_secret(name: str, value: str, scenario: Scenario) -> bool:
+def _stays_here(name: str, value: str, scenario: Scenario) -> bool:
     if scenario.deployment is not None and name in dict(scenario.deployment.variables):
         return False  # it is stored with the scenario
+    is_of_containers = scenario.deployment is not None and name in container_replay.set_variables(scenario.deployment)
+    if os.path.isabs(value) and os.path.exists(value) and not is_of_containers:
+        return True
     return any(secret_forms.in_variable(name, value)) or redaction.redact(value) != value

@@ -13,7 +13,7 @@ from cluster import code_identity, registry, systems, venvs
 from cluster.errors import PlaceError
 from cluster.pip_requirements import is_folder
 from cluster.systems.server import Server
-from fencepost.remote import inputs
+from fencepost.remote import inputs, settings
 from fencepost.remote.mirror import Mirror
 from fencepost.runs.provenance import containers
 from fencepost.scenario import Scenario, adapters, container_fields, credentials, hosts_file
@@ -44,10 +44,14 @@ def differences(expected: Requirements, found: Requirements) -> list[str]:
 def unmet(scenario: Scenario, mirror: Mirror) -> Iterator[str]:
     """Yield each secret that this worker lacks, and each path outside the mirror at which it has other files."""
     project = mirror.project
-    yield from (
-        f"it lacks the secret file {file}" for file in mirror.missing_secrets() if file in project.required_secrets
-    )
-    yield from (f"it lacks the secret variable {name}" for name in sorted(project.secret_variables - os.environ.keys()))
+    if lacking := [file for file in mirror.missing_secrets() if file in project.required_secrets]:
+        names = ", ".join(map(str, lacking[:3])) + ", ..." * (len(lacking) > 3)
+        yield f"it needs its own copy of {names}: files that have secrets or that Git ignores are not sent"
+    for file, digest in project.required_secrets.items():
+        if digest and mirror.path(file).exists() and digest != settings.digest(mirror.path(file)):
+            yield f"its own copy of {file} has other settings"
+    for name in sorted(project.secret_variables - os.environ.keys()):
+        yield f"it needs its own variable {name}: secrets and absolute paths are not sent"
     credentials.resolve(scenario.servers, scenario.auth, scenario.tls, systems.create(scenario.system))
     hosts_file.for_scenario(scenario)
     for path in dict.fromkeys(one.path.resolve() for one in inputs.required(scenario)):

@@ -3,12 +3,14 @@
 import contextlib
 import os
 import subprocess
+import zipfile
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from cluster.places.docker.compose import project as compose_project
+from cluster.venvs import cache_folder, interpreters, wheels
 from fencepost import scenario as scenarios
 from fencepost.remote import inputs, mirror, requirements
 from fencepost.remote import project as projects
@@ -125,6 +127,96 @@ def test_secrets_stay_here_and_a_worker_needs_its_own(home, monkeypatch):
     with on_worker(project, home) as copy:
         assert {path.name for path in copy.missing_secrets()} == {"client.pem", "passwords.txt", "b.env"}
         assert ["LOCK_PASSWORD" in one for one in requirements.unmet(copy.moved(scenario), copy)] == [True]
+
+
+PASSWORD = "DB_PASSWORD=Xk29vLq7zzPw\n"
+STRAY = {".envrc": "export A=b", ".pypirc": "[pypi]", "terraform.tfvars": "", "notes.ini": 'password = "Xk29vLq7zzPw"'}
+
+
+def working_copy(folder):
+    write({f"{folder}/{name}": text for name, text in (STRAY | {"data/events": "", "made.py": ""}).items()})
+    write({".gitignore": "data\nmade.py\n.env\n"})
+    subprocess.run(["git", "init", "-q"], check=True)
+
+
+@pytest.fixture
+def packaged(home, monkeypatch):
+    """Return a function that gives the scenario of a lock whose local package has this code."""
+
+    def build(code="", platform="any"):
+        write({"pkg/pyproject.toml": "", "pkg/mine.py": code})
+        with zipfile.ZipFile(file := home.parent / f"mine-1-py3-none-{platform}.whl", "w") as wheel:
+            wheel.writestr("mine.py", code)
+            wheel.writestr("made.py", "")
+        monkeypatch.setattr(inputs, "local_packages", lambda _: {home / "pkg": wheels.Wheel(file, None)})
+        return lock('packages = ["../pkg"]', name="lib/lock.py")
+
+    return build
+
+
+@pytest.mark.parametrize(
+    ("platform", "names"), [("any", {"mine-1-py3-none-any.whl"}), ("linux", {"pyproject.toml", "mine.py", "made.py"})]
+)
+def test_a_package_goes_as_its_wheel_or_else_without_its_ignored_and_secret_files(packaged, platform, names):
+    working_copy("pkg")
+    project = Project.of(packaged(platform=platform))
+    assert ({path.name for path in project.files}, project.required_secrets) == ({"lock.py", *names}, {})
+
+
+def test_a_worker_does_not_take_a_changed_wheel_from_its_cache(packaged, home):
+    for code in ("old", "new"):
+        with on_worker(Project.of(packaged(code)), home) as copy:
+            wheel = wheels.of(copy.path(home / "pkg"), interpreters.find(None), cache_folder(), print)
+        assert zipfile.Path(wheel.file, "mine.py").read_text() == code
+
+
+def test_a_built_program_goes_without_its_ignored_and_secret_files(home):
+    working_copy(".")
+    write(
+        {"lock.yaml": "server: redis\nbuild: make\ncommand: $BUILD/main\n", "main.c": "", "README.md": "See .envrc now"}
+    )
+    project = Project.of(for_test("lock.yaml", LockTestSpec()))
+    assert (sent(project, home), project.required_secrets) == ({"lock.yaml", "main.c", "README.md", ".gitignore"}, {})
+
+
+@pytest.mark.parametrize("code", ['environ["LOCK_MODE"]', 'getenv(f"LOCK_{name}")', 'env_prefix = "lock_"'])
+@pytest.mark.parametrize("value", ["fast", "/locks/no-file", ".mode"])
+def test_the_variables_of_a_package_are_sent_with_the_files_that_they_name(packaged, home, monkeypatch, code, value):
+    write({".mode": ""})
+    monkeypatch.setenv("LOCK_MODE", value)
+    project = Project.of(packaged(code))
+    assert (project.variables, ".mode" in sent(project, home)) == ({"LOCK_MODE": value}, value == ".mode")
+
+
+@pytest.mark.parametrize("code", ['open(".env")', "dotenv.load_dotenv()"])
+@pytest.mark.parametrize(
+    ("own", "is_fit"), [(None, False), (PASSWORD, False), ("DB_PASSWORD=Zq81mmVt0pLs\nMODE=fast\n", True)]
+)
+def test_a_worker_needs_the_settings_of_a_withheld_file(packaged, home, code, own, is_fit):
+    write({".env": f"{PASSWORD}MODE=fast\n"})
+    project = Project.of(scenario := packaged(code))
+    assert ".env" not in sent(project, home)
+    with on_worker(project, home) as copy:
+        write({".env": own} if own else {})
+        assert any(requirements.unmet(copy.moved(scenario), copy)) != is_fit
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("step", "mounts", "named", "demanded"),
+    [
+        ("COPY made.py data/ /app/", "", {"made.py", "events"}, set()),
+        ("COPY . /app", "", set(), {"made.py", "events", *STRAY}),
+        ("", "./app:/app", {"notes.ini"}, {"made.py", "events", *STRAY} - {"notes.ini"}),
+    ],
+)
+def test_an_ignored_file_that_a_container_sees_is_named_or_demanded(step, mounts, named, demanded):
+    working_copy("app")
+    write({"app/Dockerfile": f"FROM base:1\n{step}\n"})
+    write({"compose.yaml": f"services: {{a: {{build: ./app, ports: [6379], volumes: [{mounts}]}}}}"})
+    project = Project.of(lock('compose = {"file": "../compose.yaml", "services": ["a"]}', name="lib/lock.py"))
+    assert {path.name for path in project.files} == {"lock.py", "compose.yaml", "Dockerfile", *named}
+    assert {path.name for path in project.required_secrets} == demanded
 
 
 def test_a_workers_own_copy_of_code_at_an_absolute_path_must_be_the_same(home):
