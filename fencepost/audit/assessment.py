@@ -70,7 +70,7 @@ class AuditedRun:
         if self.planted:
             return
         if not self.tied:
-            yield "a run did not use the subject"
+            yield "other code than --subject was tested"
         if self.open_bug:
             yield "a run showed a known open bug"
         if self.scope and self.scope.unsupported:
@@ -154,7 +154,7 @@ class Assessment:
         if filtered := sum(bool(scope.only) for scope in self.scopes):
             extent += f", {counted(filtered, 'test')} filtered"
         is_used = any(run.tied for run in self._real)
-        code = subject if is_used else f"no run used {subject}; the code that ran"
+        code = subject if is_used else f"no run used {subject}; what ran"
         result = replace(self.result, name=subject)
         return Summary(result, f"{code} {self._outcome()}", extent, lists_children=True, rows=rows, word=self.value)
 
@@ -164,13 +164,13 @@ class Assessment:
         if self.value == FAILED:
             return f"has incomplete evidence ({self.suite.gaps[0]})"
         if warnings := dict.fromkeys(gap.reason for gap in self.result.blocking):
-            return f"ended as expected, but {'; '.join(warnings)}"
+            return f"needs a review: {'; '.join(warnings)}"
         return "showed no violation"
 
     def _warnings(self) -> Iterator[str]:
         """Yield each reason why runs that all pass would not answer whether the subject may ship."""
         if self.table is not None and (missing := self.table.missing()):
-            yield f"a second holder had no chance to show across {', '.join(missing)}"
+            yield f"required faults were not tested ({', '.join(missing)})"
         if self.shortfalls:
             yield "less ran than in the baseline"
         if unseen := sum(bug.fate is Fate.NOT_SEEN for bug in self.earlier):

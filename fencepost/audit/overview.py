@@ -9,8 +9,7 @@ from checker.chance_counts import ONE_HOLDER, TOKENS
 from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.audit.fault_table import COLUMNS, SERVES, Cell, FaultTable, Row
-from fencepost.chance_table import row_label
-from fencepost.fault_rows import CLOCKS, FAILOVERS, FULL_CRASHES, NO_FAULT, POWER, ROWS
+from fencepost.fault_rows import CLOCKS, FAILOVERS, FULL_CRASHES, NO_FAULT, POWER, ROWS, row_label
 from fencepost.locktest.results.result import State
 from fencepost.output.summary import CHANCES, Table
 

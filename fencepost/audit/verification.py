@@ -197,7 +197,7 @@ def _add_current_rules(audited: Sequence[AuditedRun], stated: _Predicate, found:
     """Record in `found` if an audit that passed under earlier rules would not pass now."""
     if stated.result == PASSED and (missing := table_of(audited).missing()):
         found.result = WARNED
-        reason = f"a second holder had no chance to show across {', '.join(missing)}"
+        reason = f"required faults were not tested ({', '.join(missing)})"
         found.facts.append(("warning", f"under the current rules this audit would not pass: {reason}"))
 
 
