@@ -64,11 +64,7 @@ _MOVES = {
         "server_cases",
         "standard_cases",
     ),
-    ("fencepost.locktest", "fencepost.locktest.results"): (
-        "html_report",
-        "merged_outcome",
-        "result",
-    ),
+    ("fencepost.locktest", "fencepost.locktest.results"): ("html_report",),
     ("fencepost.locktest", "fencepost.diagnosis"): (
         "blame",
         "mistakes",
@@ -140,6 +136,9 @@ _MOVES = {
     ),
 }
 _RENAMED = {
+    "fencepost.locktest.result": "fencepost.results.lock_test",
+    "fencepost.locktest.results.result": "fencepost.results.lock_test",
+    "fencepost.locktest.merged_outcome": "fencepost.results.files",
     "fencepost.search.library_fuzz": "fencepost.fuzzing.per_seed",
     "fencepost.search.shrink_candidates": "fencepost.shrinking.candidates",
     "fencepost.search.shrink_real_nodes": "fencepost.shrinking.real_nodes",

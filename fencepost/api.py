@@ -22,13 +22,13 @@ from fencepost import command_hints
 from fencepost.command_hints import CALLED, NAME
 from fencepost.exits import Exit, UserError
 from fencepost.import_isolation import own_packages
-from fencepost.locktest.results import result as locktest
 from fencepost.locktest.results import summary as test_summary
 from fencepost.output import terminal
 from fencepost.output.summary import Summary
 from fencepost.report import bug_entry, explanation
 from fencepost.results import of_run
 from fencepost.results.bug import Bug
+from fencepost.results.files import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.stored_results import results_of
@@ -66,7 +66,7 @@ class Result:
     @own_packages()
     def summary(self) -> str:
         """The verdict and the worst news in one line. For a `fencepost test`, also its caveats and number of cases."""
-        test = locktest.read(self.folder)
+        test = read_test(self.folder)
         news = headline_of(self.results) if test is None else f"{test.summary} ({counted(len(test.cases), 'case')})"
         return f"{self.verdict.upper()}: {news}"
 
@@ -82,7 +82,7 @@ class Result:
     @own_packages()
     def explain(self, width: int = 100) -> str:
         """Return the entry of each bug, as `fencepost explain` prints it, or say why there is no verdict."""
-        test = locktest.read(self.folder)
+        test = read_test(self.folder)
         summary = self._of_run() if test is None else test_summary.of(test)
         entries = (f"{bug.entry.text(width)}\n" for bug in summary.bugs)
         return "\n".join([*entries, *terminal.lines(replace(summary, bugs=()), width=width)])

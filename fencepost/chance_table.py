@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import textwrap
-from collections.abc import Iterator
-
 from checker.chance_counts import GUARANTEES, Chances, FaultCounts
 from fencepost.fault_rows import by_row, row_label
 
 NONE = "none"
-WIDTH = 100
 
 
 class ChanceTable:
@@ -39,15 +35,6 @@ class ChanceTable:
         if any(count.blind for count in counts):
             legend.append("Blind calls are further ones, whose wrong answer would have been exempt.")
         return legend
-
-    def lines(self) -> Iterator[str]:
-        """Yield the table and its notes as text; nothing if it has no rows."""
-        if not self.rows:
-            return
-        table = [self.headings, *self.rows]
-        widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-        yield from ("   ".join(map(str.ljust, row, widths)).rstrip() for row in table)
-        yield from (line for note in self.notes for line in textwrap.wrap(note, WIDTH))
 
 
 def _cell(fault: FaultCounts, guarantee: str) -> str:

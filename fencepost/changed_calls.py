@@ -17,8 +17,8 @@ from fencepost.locktest import seeded_runs
 from fencepost.locktest.cases import combined_cases
 from fencepost.locktest.cases.baseline_cases import WAIT, situations_of
 from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.sequences.added_faults import JOINT
+from fencepost.results.lock_test import LockTestResult, State
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import LEASE_MS, LEASES_MS, LockTestSpec

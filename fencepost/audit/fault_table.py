@@ -32,7 +32,6 @@ from checker.claims.coverage import FAULT_KINDS
 from checker.history import HistoryError
 from checker.verdict import ClaimResult, Fault, Verdict
 from cluster import systems
-from fencepost.atomic_files import document
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.exits import UserError
 from fencepost.fault_rows import (
@@ -52,14 +51,13 @@ from fencepost.fault_rows import (
 )
 from fencepost.locktest.cases.server_cases import is_clustered
 from fencepost.locktest.periods.activity import hits_leader
-from fencepost.locktest.results import result as lock_test
-from fencepost.locktest.results.result import BASICS, LockTestResult, State
-from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.replays import promise_changes
+from fencepost.results.files import read_results, read_test
+from fencepost.results.lock_test import BASICS, LockTestResult, State
+from fencepost.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, read
-from fencepost.stored_results import results_of
 
 OTHER_CHECKS, SERVES = AuditColumn.OTHER.value, AuditColumn.SERVES.value
 COLUMNS: Mapping[str, Sequence[str]] = {
@@ -134,7 +132,7 @@ class FaultTable:
         for run in runs:
             self.has_library |= bool(run.section("library"))
             self._survives_restart |= rules >= RULES and _must_survive_restart(run)
-            test = lock_test.read(run.path)
+            test = read_test(run.path)
             chances = self._add_run(run) if test is None else self._add_test(run, test)
             self.chances = chance_counts.total([self.chances, chances])
 
@@ -259,7 +257,7 @@ class FaultTable:
             has_leader = cluster.size > 1 and cluster.leader_at(fault.start) is not None
             on_leader = hits_leader(fault, cluster) if has_leader else None
             self.rows[row_of(fault.kind)].count(fault.kind, 1, on_leader)
-        results = results_of(document(run.results))
+        results = read_results(run)
         chances = {} if self._rules < RULES else results.chances or _recounted(run, cluster.history)
         self._stored = chance_counts.total([self._stored, chances])
         rows = by_row(chances)

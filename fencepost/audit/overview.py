@@ -10,8 +10,8 @@ from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.audit.fault_table import COLUMNS, SERVES, Cell, FaultTable, Row
 from fencepost.fault_rows import CLOCKS, FAILOVERS, FULL_CRASHES, NO_FAULT, POWER, ROWS, row_label
-from fencepost.locktest.results.result import State
 from fencepost.output.summary import CHANCES, Table
+from fencepost.results.lock_test import State
 
 #: Random runs differ in their numbers of faults. A smaller share of the baseline's number is less testing.
 SHARE_MIN = 0.5

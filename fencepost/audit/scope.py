@@ -10,7 +10,7 @@ from cluster import systems
 from cluster.plurals import counted
 from fencepost.locktest.cases.server_cases import is_clustered
 from fencepost.locktest.clusters.faults import FAULTS
-from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
+from fencepost.results.lock_test import BASICS, CaseResult, LockTestResult, State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun

@@ -29,9 +29,9 @@ from fencepost.audit.assessment import FAILED, PASSED, WARNED, Assessment, Audit
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.audit.fault_table import RULES
 from fencepost.exits import Exit, UserError
-from fencepost.locktest.results import result as lock_test
-from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.results.verdict import judged
+from fencepost.results.files import read_test
+from fencepost.results.lock_test import LockTestResult, State
+from fencepost.results.of_test import judged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.results.outcome import Outcome, Status
@@ -301,7 +301,7 @@ def _recheck(run: RunFolder, name: str, judge: _Judge, found: Verification) -> E
         located = {"run": {"folder": str(run.path)}} if results else None
         return Entry(run.scenario, name, Status.HARNESS, results=located)
     try:
-        if (test := lock_test.read(run.path)) is not None:
+        if (test := read_test(run.path)) is not None:
             status = _recheck_test(run, test, name, judge, found)
             return Entry(run.scenario, name, status, results={"run": {"folder": str(run.path)}})
         stored = StoredRun(run)

@@ -12,9 +12,11 @@ from typing import NamedTuple
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
 from fencepost.findings import damage, storage
-from fencepost.locktest.results import bug_entries, result
+from fencepost.locktest.results import bug_entries
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results import lock_test
+from fencepost.results.files import TEST_FILE, read_test
 from fencepost.run_folder import RunFolder
 from fencepost.store.last_suite import SuiteRun
 
@@ -67,13 +69,13 @@ def report_of(bug: Found) -> Path | None:
     return next((page for folder in folders if (page := RunFolder(folder).report).is_file()), None)
 
 
-def of_failure(failure: result.Failure, test: Path) -> Found:
+def of_failure(failure: lock_test.Failure, test: Path) -> Found:
     return Found(bug_entries.entry_of(failure, test), None if failure.folder is None else test / failure.folder)
 
 
 def _in_tests(bug_id: str, store: Path) -> Iterator[Found]:
-    for file in sorted(store.glob(f"*/*/{result.FILE}"), key=lambda file: file.parent.name, reverse=True):
+    for file in sorted(store.glob(f"*/*/{TEST_FILE}"), key=lambda file: file.parent.name, reverse=True):
         with contextlib.suppress(UserError):  # one damaged test must not hide the others
-            test = result.read(file.parent)
+            test = read_test(file.parent)
             failures = (*test.parts, *test.unconfirmed) if test else ()
             yield from (of_failure(failure, file.parent) for failure in failures if failure.id == bug_id)

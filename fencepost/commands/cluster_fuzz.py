@@ -12,8 +12,8 @@ from fencepost.commands.test import connected
 from fencepost.fuzzing.dispatch import Options, Searched, combined
 from fencepost.fuzzing.simulated.fuzz import COUNTED, Tally
 from fencepost.locktest import runner, seeded_runs
-from fencepost.locktest.results.result import LockTestResult
 from fencepost.locktest.running import activity
+from fencepost.results.lock_test import LockTestResult
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import BUDGET_NS_MIN, SearchSpec

@@ -22,10 +22,11 @@ from fencepost.console import exemptions
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
-from fencepost.locktest.results import result
-from fencepost.locktest.results.verdict import result_of
 from fencepost.report import bug_entry, phrases
 from fencepost.report import explanation as story
+from fencepost.results import lock_test
+from fencepost.results.files import read_results, read_test
+from fencepost.results.of_test import result_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.store import last_suite
@@ -62,7 +63,7 @@ def explain(
         bug = _bug_of_suite(suite, claim, number, as_json)
     elif bug_ids.is_id(run):
         bug = bug_ids.find(str(run), store)
-    elif (test := result.read(run)) is not None:
+    elif (test := read_test(run)) is not None:
         bug = bug_ids.of_failure(_failure(test, run, claim, number, as_json), run)
     elif claim is None and number == 1:
         telling = (entry for entry in bug_entry.read(run) if entry.id or entry.is_diagnosed or entry.steps)
@@ -119,10 +120,10 @@ def _exempted(results: checker.Results, claim: str | None) -> list[str]:
     return [indented(vocabulary.plain(line)) for line in exemptions.lines(results, claim)]
 
 
-def _exempted_in_cases(test: result.LockTestResult, folder: Path, claim: str | None) -> Iterator[str]:
+def _exempted_in_cases(test: lock_test.LockTestResult, folder: Path, claim: str | None) -> Iterator[str]:
     for case in (run.folder for run in test.runs if run.folder):
         with suppress(msgspec.ValidationError):
-            if lines := _exempted(results_of(document(RunFolder(folder / case).results)), claim):
+            if lines := _exempted(read_results(RunFolder(folder / case)), claim):
                 yield from (indented(f"In {folder / case}:"), *lines)
 
 
@@ -142,8 +143,8 @@ def _bug_of_suite(suite: last_suite.SuiteRun, claim: str | None, number: int, as
 
 
 def _failure(
-    test: result.LockTestResult, folder: Path, claim: str | None, number: int, as_json: bool
-) -> result.Failure:
+    test: lock_test.LockTestResult, folder: Path, claim: str | None, number: int, as_json: bool
+) -> lock_test.Failure:
     """Return the `number`-th failure of a `fencepost test`, counting from 1.
 
     With `claim`, only that claim's failures count. Raises Finished if there is none, and UserError if

@@ -8,12 +8,12 @@ from pathlib import Path
 
 from checker import Finding
 from fencepost import run_or_test
-from fencepost.locktest.results import result
 from fencepost.replays import reports
 from fencepost.replays.reduction import stored
 from fencepost.replays.reduction.stored import Reduced, Reduction
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results.files import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario
@@ -46,7 +46,7 @@ def new_example(plan: Scenario, claim: str | None, store: Path, until: float) ->
 
 
 def _example_in(folder: RunFolder, claim: str | None) -> Example | None:
-    if (test := result.read(folder.path)) is not None:
+    if (test := read_test(folder.path)) is not None:
         cases = (RunFolder(folder.path / failure.folder) for failure in test.parts if failure.folder)
         return next(filter(None, (_example_in(case, claim) for case in cases)), None)
     if not (folder.history.is_file() and folder.scenario.is_file()):

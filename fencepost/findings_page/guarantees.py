@@ -10,7 +10,7 @@ from checker import CATALOG
 from checker.claims.claim import PublishedColumn
 from fencepost.findings_page.facts import Entry, Library, violated
 from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
-from fencepost.locktest.results.result import State
+from fencepost.results.lock_test import State
 
 _LIBRARIES_FIRST = sorted(CATALOG.values(), key=lambda claim: not claim.for_libraries)
 #: Each column's claims. The first is the one that `fencepost test` judges for an ordinary lock.

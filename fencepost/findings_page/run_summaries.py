@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from cluster import pip_requirements
-from fencepost.locktest.results import result
-from fencepost.locktest.results.result import State
+from fencepost.results.files import read_test
+from fencepost.results.lock_test import State
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario, ScenarioError, adapters, load, read
 from fencepost.store import index
@@ -94,7 +94,7 @@ def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> LockTestSumm
     `runs` must be sorted newest first.
     """
     for folder in (RunFolder(store / run.folder) for run in runs if run.scenario.startswith("test-")):
-        done = result.read(folder.path)
+        done = read_test(folder.path)
         if done is None or done.library != adapter or done.problems:
             continue
         scenario = read(folder.scenario)

@@ -77,9 +77,9 @@ def validate(claims: Sequence[str] | None, engine: str, jobs: int) -> None:
 
 def _refuse_lock_test(path: Path) -> None:
     """Raise UserError, naming a run to check instead, if `path` is the directory of a `fencepost test`."""
-    from fencepost.locktest.results import result
+    from fencepost.results.files import read_test
 
-    if (test := result.read(path)) is not None:
+    if (test := read_test(path)) is not None:
         case = next((failure.folder for failure in test.failures if failure.folder), "cases/CASE")
         raise UserError(f"{path}: found a `fencepost test` directory; expected one run, such as {path / case}")
 

@@ -20,12 +20,12 @@ from fencepost.diagnosis import clusters, facts, mistakes
 from fencepost.locktest.judging.attempt import headline
 from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import Failure, LockTestResult
 from fencepost.replays.reduction import stored
 from fencepost.replays.reduction.failed_drafts import FailedDrafts
 from fencepost.replays.reduction.stored import BUDGET_S, Reduced, Reduction
 from fencepost.report import bug_entry
 from fencepost.results.bug import Bug
+from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.outcome import Outcome

@@ -12,13 +12,12 @@ from collections.abc import Callable, Collection, Hashable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
-from fencepost.atomic_files import write_json, write_text
-from fencepost.locktest.results import bug_entries, result
-from fencepost.locktest.results.merged_outcome import merged
-from fencepost.locktest.results.result import LockTestResult
+from fencepost.atomic_files import write_text
+from fencepost.locktest.results import bug_entries
+from fencepost.results.files import merged, write_test
+from fencepost.results.lock_test import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
@@ -78,7 +77,7 @@ class Checkpoints:
         folder = self._folder
         write_text(folder.repro, dump_repro(self.scenario))
         bug_entries.store(so_far, folder.path)
-        write_json(folder.path / result.FILE, msgspec.to_builtins(so_far))
+        write_test(folder, so_far)
         if self._file_bugs is not None:
             self.known, self.findings = self._file_bugs(Outcome(self.scenario, folder, merged(so_far, [])))
 

@@ -13,7 +13,6 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-import msgspec
 from rich.console import Console
 from rich.text import Text
 
@@ -21,7 +20,7 @@ from cluster import systems, venvs
 from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost import vocabulary
-from fencepost.atomic_files import is_unwritable, unwritable, write_json, write_text
+from fencepost.atomic_files import is_unwritable, unwritable, write_text
 from fencepost.console.progress import Status, shown
 from fencepost.diagnosis import client_traces
 from fencepost.exits import Exit, UserError
@@ -34,9 +33,7 @@ from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results import bug_entries, html_report, result, summary
-from fencepost.locktest.results.merged_outcome import merged
-from fencepost.locktest.results.result import LockTestResult, State
+from fencepost.locktest.results import bug_entries, html_report, summary
 from fencepost.locktest.running import case_directories, kept_data
 from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Context, Strategy
@@ -44,6 +41,8 @@ from fencepost.output import terminal
 from fencepost.remote.sessions import SILENCE_S_MAX, DaskWorkers
 from fencepost.replays.reduction.stored import BUDGET_S, applies_to
 from fencepost.report.bug_entry import WIDTH
+from fencepost.results.files import merged, write_results, write_test
+from fencepost.results.lock_test import LockTestResult, State
 from fencepost.runs import event_loop, host_turn, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.provenance import code_copy
@@ -325,7 +324,7 @@ class _Test:
                 is_used = any(run.earlier and run.causes for run in log.runs if run.attempt is attempt)
                 case_directories.write_reports(attempt.outcome, on_used_cluster=is_used)
         self._stories.write_reports(done)
-        write_json(folder.path / result.FILE, msgspec.to_builtins(done))
+        write_test(folder, done)
         write_text(folder.report, html_report.render(done, folder.path))
         checked = (run.attempt.outcome.results for run in confirmation.representative_runs(log))
         results = merged(done, [results for results in checked if results is not None])
@@ -333,7 +332,7 @@ class _Test:
         errors = [*(case.reason for case in done.cases if case.state is State.ERROR), *done.problems]
         failure = errors[0] if done.exit_code == Exit.HARNESS else None
         outcome = Outcome(scenario, folder, results, failure, signal)
-        write_json(folder.results, outcome.to_dict())
+        write_results(folder, outcome.to_dict())
         write_text(folder.repro, dump_repro(scenario))
         return done, outcome
 

@@ -22,12 +22,12 @@ from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.progress import CaseProgress
 from fencepost.locktest.planning.scheduler import Scheduler
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results.result import LockTestResult
 from fencepost.locktest.running import case_directories
 from fencepost.locktest.running.activity import CountingExecutor
 from fencepost.locktest.running.case_executor import shared_scenario, started
 from fencepost.locktest.sequences import shrinking
 from fencepost.remote.sessions import DaskWorkers
+from fencepost.results.lock_test import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario

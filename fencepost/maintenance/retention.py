@@ -20,8 +20,8 @@ from fencepost.exits import UserError
 from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.finding import Finding
-from fencepost.locktest.results import result as lock_test
 from fencepost.report import bug_entry
+from fencepost.results.files import TEST_FILE
 from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import stored_bugs
@@ -60,7 +60,7 @@ def select(store: Path, runs: Sequence[Run], findings: Path, keep: int, age: tim
         return filed
 
     # A suite stores each failure of a test as a later run of the same name. Those must not displace the test.
-    tests = {run.folder for run in runs if (store / run.folder / lock_test.FILE).is_file()}
+    tests = {run.folder for run in runs if (store / run.folder / TEST_FILE).is_file()}
     for is_test in (False, True):
         group = [run for run in runs if (run.folder in tests) is is_test]
         selection.runs += deletable(group, keep, age, now, is_filed)
@@ -137,7 +137,7 @@ def _replays_a_finding(run: RunFolder, known: Sequence[Finding]) -> bool:
 
 def _had_found_a_bug(killed: RunFolder) -> bool:
     """Return whether a killed test has a checkpoint, or a case with a violation that it had yet to confirm."""
-    return (killed.path / lock_test.FILE).is_file() or any(case.violated for case in StoredRun(killed).cases)
+    return (killed.path / TEST_FILE).is_file() or any(case.violated for case in StoredRun(killed).cases)
 
 
 def _was_killed(folder: RunFolder, now: datetime) -> bool:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from dataclasses import replace
 from pathlib import Path
 
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
@@ -50,11 +49,10 @@ def write(path: Path, summary: Summary) -> None:
 
 
 def _incomplete(result: Result) -> list[Result]:
-    """Return a case for the gaps that no child's error shows."""
-    unshown = replace(result, children=()) if Error in map(_element, result.children) else result
-    reasons = "; ".join(dict.fromkeys(gap.reason for gap in unshown.blocking))
-    if result.test_id is None or not unshown.blocking:
+    """Return a case for the gaps, unless a child's error already shows that the result is incomplete."""
+    if result.test_id is None or not result.blocking or Error in map(_element, result.children):
         return []
+    reasons = "; ".join(dict.fromkeys(gap.reason for gap in result.blocking))
     gap = Gap(Kind.INCOMPLETE, reasons)
     return [Result(gaps=[gap], status="incomplete", message=f"incomplete: {reasons}", test_id=result.test_id)]
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from fencepost.atomic_files import write_json
-from fencepost.locktest.results.result import LockTestResult, State
+from fencepost.results.lock_test import LockTestResult, State
 
 logger = logging.getLogger(__name__)
 

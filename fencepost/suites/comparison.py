@@ -21,11 +21,11 @@ from cluster.code_identity import build_digests
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
 from fencepost.findings.replaced_cases import is_replaced
-from fencepost.locktest.results import result
-from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.seeded_runs import name_of_test
 from fencepost.results import same_bug
 from fencepost.results.bug import Bug
+from fencepost.results.files import read_test
+from fencepost.results.lock_test import LockTestResult, State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import stored_bugs
 from fencepost.store.index import Run
@@ -183,7 +183,7 @@ def _is_superseded(replay: Run, runs: Iterable[Run]) -> bool:
 
 def _test_of(run: Run) -> LockTestResult | None:
     try:
-        return None if run.path is None else result.read(run.path)
+        return None if run.path is None else read_test(run.path)
     except UserError:  # its results.json still has the violated claims
         return None
 

@@ -29,7 +29,7 @@ from typing import NamedTuple
 
 from fencepost.exits import UserError
 from fencepost.locktest import seeded_runs
-from fencepost.locktest.results.result import LockTestResult
+from fencepost.results.lock_test import LockTestResult
 from fencepost.scenario import Scenario, ScenarioError, lock_test
 from fencepost.scenario.suite_file import SuiteEntry, variants
 from fencepost.scenario.syntax.value_parsers import SEED_MAX

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from fencepost.locktest.planning.time_needed import minutes
-from fencepost.locktest.results.result import LockTestResult
+from fencepost.results.lock_test import LockTestResult
 from fencepost.suites.planning import Job, Plan
 
 

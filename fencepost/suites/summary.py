@@ -13,10 +13,8 @@ from checker.claims.claim import Family
 from cluster.plurals import counted
 from fencepost.exits import Exit
 from fencepost.findings.sightings import commit_of
-from fencepost.locktest.results import verdict as of_test
-from fencepost.locktest.results.result import LockTestResult
 from fencepost.report.bug_entry import BugEntry
-from fencepost.results import of_run
+from fencepost.results import of_run, of_test
 from fencepost.results.bug import Bug
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
@@ -81,33 +79,33 @@ class Summary:
     @property
     def headline(self) -> str:
         """One line on severity. It ends with the caveats of the suite's tests."""
-        test = entry_tests.combined(self.entries)
-        parts = self._severity(test)
-        if test is not None:
-            parts += [f"{counted(len(test.cases), 'case')} ran", *test.caveats, *["filtered with -k"] * bool(test.only)]
-        return "; ".join(dict.fromkeys([*parts, *self._tolerated()]))
+        tests = entry_tests.tests_of(self.entries)
+        parts = self._severity(next(filter(None, (test.suspicion for test in tests)), None))
+        if ran := entry_tests.case_counts(self.entries)[0]:
+            parts.append(f"{counted(ran, 'case')} ran")
+        for test in tests:
+            # Another test of the suite may have run what this one left out.
+            where = f" (in one {'search' if test.search else 'test'} of {test.library})" if len(tests) > 1 else ""
+            if caveats := "; ".join([*test.caveats, *["filtered with -k"] * bool(test.only)]):
+                parts.append(caveats + where)
+        if known := sum(entry.known is not None for entry in self.entries):
+            parts.append(f"{counted(known, 'failure')} tolerated")
+        return "; ".join(dict.fromkeys(parts))
 
-    def _severity(self, test: LockTestResult | None) -> list[str]:
-        problems = self.problems or self._violated_claims()
+    def _severity(self, suspicion: str | None) -> list[str]:
+        problems = self.problems or {bug.claim for bug in self.result.all_bugs}
         real = [one for one in self.entries if not one.planted]
         worst, *others = severity.headline(problems, undecided=claims_with(real, Verdict.UNKNOWN)).split("; ")
         incomplete = ["incomplete"] if self.gaps else []
         if any(map(severity.is_safety, problems)):
             return [worst, *others, *incomplete]
-        if test is not None and test.suspicion:
-            return [test.suspicion, *others, *incomplete]
+        if suspicion:
+            return [suspicion, *others, *incomplete]
         if not any(claims_with(self.entries, Verdict.VALID, Verdict.INVALID)):
             worst = "no verdict on safety"
         if expected := sum(entry.planted and entry.status is Status.PASSED for entry in self.entries):
             worst += f", apart from {counted(expected, 'run')} with an expected violation"
         return [*incomplete, worst, *others]
-
-    def _violated_claims(self) -> list[str]:
-        return [*{claim for entry in self.entries if entry.status is Status.VIOLATION for claim in violated(entry)}]
-
-    def _tolerated(self) -> list[str]:
-        known = sum(entry.known is not None for entry in self.entries)
-        return [f"{counted(known, 'failure')} tolerated"] if known else []
 
     @property
     def subjects(self) -> list[str]:

@@ -18,7 +18,7 @@ from checker.severity import is_safety
 from cluster.plurals import counted
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
-from fencepost.locktest.results import result
+from fencepost.results.files import TEST_FILE
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import repro_file
 from fencepost.runs.results.outcome import Outcome, Status
@@ -90,7 +90,7 @@ def _left_by(killed: journal.Abandoned, store: Path) -> Iterator[StoredRun]:
 
 def _is_early_copy(copy: Path, test: Path) -> bool:
     """Return whether a run is the copy of the previous one's failure, from a release whose copies named no test."""
-    is_pair = copy.parent == test.parent and (test / result.FILE).exists() and not (copy / result.FILE).exists()
+    is_pair = copy.parent == test.parent and (test / TEST_FILE).exists() and not (copy / TEST_FILE).exists()
     return is_pair and journal.COPY not in document(RunFolder(copy).results).get("run", {})
 
 

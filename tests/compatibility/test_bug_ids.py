@@ -11,8 +11,8 @@ from fencepost.findings.filing import Filing
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.sightings import Sighting
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results import result
-from fencepost.locktest.results.verdict import judged
+from fencepost.results.files import read_test
+from fencepost.results.of_test import judged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -81,7 +81,7 @@ def test_every_stored_test_is_read_whole_and_decided_alike(release, tests, tmp_p
     paths = list(unpack(release, tmp_path).glob("**/2026-*/test.json"))
     assert len(paths) == tests
     for path in paths:
-        now = result.read(path.parent)
+        now = read_test(path.parent)
         assert contains(json.loads(msgspec.json.encode(now)), json.loads(path.read_text())), path
         assert judged(now).exit == now.exit_code
 

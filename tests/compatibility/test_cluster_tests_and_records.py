@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from cluster.places.networks import privileges
-from fencepost.locktest.results import result
+from fencepost.results.files import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import record
 from tests.compatibility import interface
@@ -39,7 +39,7 @@ def test_a_new_record_keeps_its_keys(project):
 
 
 def test_a_stored_cluster_test_is_read_whole(project):
-    now = result.read(project / CLUSTER_TEST)
+    now = read_test(project / CLUSTER_TEST)
     assert contains(
         json.loads(msgspec.json.encode(now)), json.loads((project / CLUSTER_TEST / "test.json").read_text())
     )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from fencepost.locktest.results import result
+from fencepost.results.files import read_test
 from fencepost.suites import entry_tests
 from tests.compatibility.commands import fencepost, unpack
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
@@ -26,5 +26,5 @@ def test_a_suite_with_a_stored_bug_passes_on_its_next_night(tmp_path):
     project = unpack("a129c8e4", tmp_path)
     done = fencepost("suite", "careless.yaml", "--fail-on=new", cwd=project)
     assert done.returncode == 0, done.stdout + done.stderr
-    nights = [result.read(path.parent) for path in project.glob("store/careless/*/test.json")]
+    nights = [read_test(path.parent) for path in project.glob("store/careless/*/test.json")]
     assert sorted((night.verdict, bool(night.left_out)) for night in nights) == [("invalid", False), ("invalid", True)]

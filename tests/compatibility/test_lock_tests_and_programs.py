@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster.wire import log
-from fencepost.locktest.results import result
+from fencepost.results.files import read_test
 from fencepost.store import index
 from fencepost.suites.journal import Journal
 from tests.compatibility import interface
@@ -25,7 +25,7 @@ def project(tmp_path):
 
 
 def test_a_stored_test_result_is_read_whole(project):
-    stored, now = json.loads((project / TEST / "test.json").read_text()), result.read(project / TEST)
+    stored, now = json.loads((project / TEST / "test.json").read_text()), read_test(project / TEST)
     assert interface.keys(stored) <= interface.keys(json.loads(msgspec.json.encode(now)))
     assert [(one.claim, one.request) for one in now.failures] == [("mutual-exclusion", "DEL in release")]
     assert (now.exit_code, len(now.cases)) == (1, 11)

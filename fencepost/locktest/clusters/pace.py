@@ -26,7 +26,7 @@ from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.service import duty
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import Aside
+from fencepost.results.lock_test import Aside
 from fencepost.scenario.lock_test import LEASES_MS
 
 #: What is assumed until the service has been measured. MongoDB's default election timeout is 10 s.

@@ -29,7 +29,7 @@ from cluster import systems
 from fencepost.locktest.cases.case_scenario import KEY, Case
 from fencepost.locktest.cases.requirements import Absent, Evidence, Unserved
 from fencepost.locktest.judging import lock_coverage, surprises
-from fencepost.locktest.results.result import State
+from fencepost.results.lock_test import State
 from fencepost.results.of_run import below_floor
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome

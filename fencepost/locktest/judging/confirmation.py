@@ -24,7 +24,7 @@ from fencepost.locktest.cases.neighbour_cases import BESIDE_OTHERS
 from fencepost.locktest.cases.requirements import LASTING
 from fencepost.locktest.judging import doubts, root_causes
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
-from fencepost.locktest.results.result import State
+from fencepost.results.lock_test import State
 
 # Reruns
 

@@ -17,8 +17,8 @@ from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.judging import confirmation, failures, former_ids, triggers
 from fencepost.locktest.judging.failures import Found
 from fencepost.locktest.judging.run_log import RunLog
-from fencepost.locktest.results.result import Failure
 from fencepost.results import same_bug
+from fencepost.results.lock_test import Failure
 
 
 def entries(log: RunLog, folder: Path, root: Path) -> tuple[list[Failure], list[Failure]]:

@@ -14,9 +14,9 @@ from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.judging import root_causes
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.run_log import Run
-from fencepost.locktest.results.result import Failure
 from fencepost.results import bug_marks
 from fencepost.results.bug_marks import Basis, Mark
+from fencepost.results.lock_test import Failure
 from nemesis.kinds import RANDOM
 
 

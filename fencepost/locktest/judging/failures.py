@@ -26,8 +26,8 @@ from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.judging import confirmation, failure_marks, root_causes, symptoms, triggers
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
-from fencepost.locktest.results.result import BASICS, Failure
 from fencepost.results.failure import Trigger
+from fencepost.results.lock_test import BASICS, Failure
 from fencepost.results.same_bug import Clues
 from nemesis.kinds import RANDOM
 from workloads.script_thread_mapping import STEP

@@ -19,8 +19,8 @@ from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.server_cases import CLOCK_JUMP
 from fencepost.locktest.judging import root_causes, triggers
 from fencepost.locktest.judging.failures import Found
-from fencepost.locktest.results.result import BASICS
 from fencepost.results.failure import Trigger
+from fencepost.results.lock_test import BASICS
 
 #: A claim and a trigger, which make a signature.
 Named = tuple[str, Trigger]

@@ -20,7 +20,7 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.judging.run_log import Run, RunLog
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import Aside, CaseResult, State
+from fencepost.results.lock_test import Aside, CaseResult, State
 
 
 def left_out(log: RunLog, omissions: Omissions) -> dict[str, list[Case]]:

@@ -17,7 +17,7 @@ import msgspec
 from cluster.libraries.runtime import line_coverage, line_trace
 from cluster.redaction import redact
 from fencepost import secret_files
-from fencepost.locktest.results.coverage import FileCoverage, Gap
+from fencepost.results.coverage import FileCoverage, Gap
 from fencepost.run_folder import RunFolder
 
 #: A file's path and a line's number.

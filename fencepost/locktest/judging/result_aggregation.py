@@ -21,10 +21,10 @@ from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import BASICS, UNCONFIRMED, Aside, CaseResult, KnownLimit, LockTestResult, State
-from fencepost.locktest.results.verdict import judged
 from fencepost.results.gap import Kind
+from fencepost.results.lock_test import BASICS, UNCONFIRMED, Aside, CaseResult, KnownLimit, LockTestResult, State
 from fencepost.results.of_run import caveats
+from fencepost.results.of_test import judged
 from fencepost.scenario.adapters import wall_clock_limit
 
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from fencepost.findings import accepted
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.results.result import Failure, LockTestResult
+from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.results.signature import Signature
 from fencepost.run_folder import RunFolder
 

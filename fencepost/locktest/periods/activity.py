@@ -19,7 +19,7 @@ from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.incident import is_denial
-from fencepost.locktest.results.search_figures import Activity, FaultFigures
+from fencepost.results.search_figures import Activity, FaultFigures
 
 #: A slice is still several pixels wide in the report.
 SLICES_MAX = 240

@@ -19,8 +19,8 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.reduction import Kinds, Reduction, listed
 from fencepost.locktest.periods.searcher import Searcher
 from fencepost.locktest.results import bug_entries
-from fencepost.locktest.results.result import Failure, LockTestResult
 from fencepost.report import phrases
+from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.writer import dump_repro

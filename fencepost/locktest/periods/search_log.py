@@ -22,7 +22,7 @@ from fencepost.locktest.judging import confirmation, doubts, failure_marks, fail
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import Run, RunLog
 from fencepost.locktest.periods.reduction import Effort, Kinds, Reduction, listed
-from fencepost.locktest.results.result import Failure
+from fencepost.results.lock_test import Failure
 from fencepost.results.same_bug import SearchKey, family_of, key_in_search
 
 #: Has a line for each period with a violation, as soon as it is checked.

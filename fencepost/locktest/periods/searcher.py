@@ -43,8 +43,8 @@ from fencepost.locktest.periods.search_log import SearchLog, kinds_until
 from fencepost.locktest.periods.totals import Totals
 from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results.result import EXPIRY, FULL_CRASH
 from fencepost.locktest.running.case_executor import Executor
+from fencepost.results.lock_test import EXPIRY, FULL_CRASH
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 from nemesis.walk.walk import FULL_RATE

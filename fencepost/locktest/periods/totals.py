@@ -10,7 +10,7 @@ from checker.chances import verdicts
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.activity import ActivityLog
 from fencepost.locktest.periods.situation_counts import SituationCounts
-from fencepost.locktest.results.search_figures import SearchFigures
+from fencepost.results.search_figures import SearchFigures
 from nemesis.kinds import KINDS, TargetType
 
 

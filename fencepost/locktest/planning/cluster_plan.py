@@ -40,9 +40,9 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.run_log import Run
 from fencepost.locktest.planning.next_cases import Done, Job, Value
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results.result import State
 from fencepost.locktest.running import case_directories
 from fencepost.locktest.running.case_executor import Executor
+from fencepost.results.lock_test import State
 from fencepost.scenario import fault_plan, fixed_addresses
 from nemesis.faults.clients import client_name
 from nemesis.spec import FaultSpec

@@ -26,7 +26,7 @@ from checker.faults.exemptions import STARVATION
 from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.judging import confirmation, doubts
 from fencepost.locktest.judging.run_log import Run, RunLog
-from fencepost.locktest.results.result import State
+from fencepost.results.lock_test import State
 
 #: The reruns that may leave one question open, and the runs of one case apart from its confirmations.
 RERUNS_MAX, RUNS_MAX = 4, 3

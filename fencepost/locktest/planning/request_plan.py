@@ -40,9 +40,9 @@ from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.planning.explorer import Explorer
 from fencepost.locktest.planning.next_cases import RUNS_MAX, Done, Job, Value
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results.result import State
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.locktest.sequences import named_cases
+from fencepost.results.lock_test import State
 
 
 class RequestPlan:

@@ -15,7 +15,7 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.planning import time_needed
 from fencepost.locktest.planning.agenda import Agenda
-from fencepost.locktest.results.result import LockTestResult
+from fencepost.results.lock_test import LockTestResult
 
 
 @dataclass(frozen=True, slots=True)

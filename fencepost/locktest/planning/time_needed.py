@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from fencepost.exits import Exit
 from fencepost.locktest.planning.agenda import Agenda
-from fencepost.locktest.results.result import LockTestResult
+from fencepost.results.lock_test import LockTestResult
 
 #: An estimate leaves out the repeats of unclear cases, the confirmation of a bug, and the clusters that those start.
 MARGIN = 2

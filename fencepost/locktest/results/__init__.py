@@ -1,1 +1,1 @@
-"""The result of `fencepost test`, and the forms in which it is shown."""
+"""The summary and the page of a `fencepost test`."""

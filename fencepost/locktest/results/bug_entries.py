@@ -16,11 +16,11 @@ from fencepost.command_hints import command
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.conclusions import Conclusions
-from fencepost.locktest.results.result import BASICS, Failure, LockTestResult
 from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry, replay_command
 from fencepost.report.descriptions import Recorded, describe
 from fencepost.report.history_view import HistoryView
+from fencepost.results.lock_test import BASICS, Failure, LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.vocabulary import plain

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from fencepost import vocabulary
 from fencepost.locktest.results import summary
-from fencepost.locktest.results.result import LockTestResult
 from fencepost.locktest.results.search_plots import SearchPlots
 from fencepost.output import html
+from fencepost.results.lock_test import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import stored_picture
 

@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from fencepost.locktest.results.search_figures import Activity
+from fencepost.results.search_figures import Activity
 
 #: The size of one plot, without its axes.
 WIDTH, HEIGHT = 1100, 130

@@ -14,12 +14,13 @@ from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.command_hints import in_store
 from fencepost.findings import accepted
-from fencepost.locktest.results import bug_entries, coverage
-from fencepost.locktest.results.result import Failure, LockTestResult
-from fencepost.locktest.results.verdict import result_of
+from fencepost.locktest.results import bug_entries
 from fencepost.output.summary import Summary, Table
 from fencepost.report.bug_entry import WIDTH, Row
+from fencepost.results import coverage
 from fencepost.results.bug import Bug
+from fencepost.results.lock_test import Failure, LockTestResult
+from fencepost.results.of_test import result_of
 from fencepost.terminal_escaping import indented
 from fencepost.vocabulary import plain
 

@@ -18,17 +18,17 @@ from checker.severity import proves_itself
 from cluster.errors import PlaceError
 from cluster.redaction import redact
 from cluster.systems.base import redirects_clients
-from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult, first_lease_s
 from fencepost.locktest.cases.case_scenario import VICTIM, Case
 from fencepost.locktest.judging import lock_coverage
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
-from fencepost.locktest.results.coverage import FileCoverage
 from fencepost.locktest.running import case_directories
 from fencepost.locktest.running.load import Load
 from fencepost.locktest.running.servers_used import ServersUsed
 from fencepost.report import timed_log
+from fencepost.results.coverage import FileCoverage
+from fencepost.results.files import write_results
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
 from fencepost.runs.early_end import EarlyEnd, StoppedEarly
@@ -146,7 +146,7 @@ class Executor:
             history = None
             outcome = replace(outcome, failure=outcome.failure or logged(problem, case.name))
         timed_log.limit(folder, history, outcome.results)
-        write_json(folder.results, outcome.to_dict())
+        write_results(folder, outcome.to_dict())
         logger.info("case %s: %s after %.1f s", folder.path.name, outcome.failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
 
@@ -166,7 +166,7 @@ class Executor:
                 timed_log.limit(folder, history, results)
                 if history.events:
                     outcome = Outcome(scenario, folder, results, enough="the test ended")
-                    write_json(folder.results, outcome.to_dict())
+                    write_results(folder, outcome.to_dict())
                     yield Attempt(case, outcome, history, history.events[-1].time / 1e9)
 
     async def _record(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fencepost.exits import Exit
-from fencepost.locktest.results.result import Failure, LockTestResult
+from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
 from fencepost.store import server_data

@@ -17,7 +17,6 @@ from checker import Finding, story
 from checker.severity import is_safety, proves_itself
 from checker.timeline import Timeline
 from checker.verdict import Verdict
-from fencepost.atomic_files import write_json
 from fencepost.diagnosis import first_violations
 from fencepost.diagnosis.clusters import Experiment, diagnose
 from fencepost.diagnosis.clusters.cluster import Cluster
@@ -32,6 +31,7 @@ from fencepost.replays.reduction.reducer import OutOfTimeError, Performance, Sto
 from fencepost.replays.reduction.retelling import retold
 from fencepost.replays.trial import Shown, judge
 from fencepost.report import bug_entry
+from fencepost.results.files import write_results
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import SIGNALS, terminable
 from fencepost.runs.results import analysis, bug_report, repro_file
@@ -279,7 +279,7 @@ class Reduction:
         noticed_by = [one.claim for one in violations if one is not None]
         outcome.folder.path.replace(folder.path)
         outcome = replace(outcome, folder=folder)
-        write_json(folder.results, outcome.to_dict())
+        write_results(folder, outcome.to_dict())
 
         entries = bug_report.rewrite(folder, Experiment(found.needs, found.not_with))
         entry = next((entry for entry in entries if entry.claim == finding.claim), entries[0])

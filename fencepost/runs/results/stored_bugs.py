@@ -22,6 +22,7 @@ from fencepost.report.run_entries import LibraryRun
 from fencepost.results import bug_marks, same_bug, violations
 from fencepost.results.bug import Bug
 from fencepost.results.failure import Failure
+from fencepost.results.files import read_results
 from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
@@ -58,7 +59,7 @@ def history_of(folder: RunFolder) -> History:
 
 def evidence(folder: RunFolder, claim: str) -> Mapping[str, Any]:
     """Return a run's first violation of a claim. The checker leaves a wait that ran out undecided."""
-    results = results_of(document(folder.results))
+    results = read_results(folder)
     if (found := explanation.first_violation(results, claim)) is not None:
         return found[1]
     undecided = results.claims.get(claim)

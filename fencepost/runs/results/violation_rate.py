@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from cluster.plurals import counted
-from fencepost.exits import Exit, worst
+from fencepost.exits import Exit
 from fencepost.runs.results.outcome import Outcome
 
 
@@ -18,12 +18,6 @@ class Repetition:
     times: int
     outcomes: tuple[Outcome, ...]
     stopped: str | None = None
-
-    @property
-    def exit(self) -> Exit:
-        """The worst exit code of all runs. Runs that did not happen count as having no verdict."""
-        missing = [Exit.HARNESS if self.stopped else Exit.UNKNOWN] if len(self.outcomes) < self.times else []
-        return worst([*(outcome.exit for outcome in self.outcomes), *missing])
 
     @property
     def violated(self) -> int:
@@ -52,7 +46,6 @@ class Repetition:
             "runs": len(self.outcomes),
             "violated": self.violated,
             "claims": dict(self.claims),
-            "exit_code": int(self.exit),
             "stopped": self.stopped,
             "results": [outcome.to_dict() for outcome in self.outcomes],
         }

@@ -10,8 +10,8 @@ from checker.chance_counts import ONE_HOLDER, Count, FaultCounts
 from fencepost.audit.fault_table import Cell, FaultTable
 from fencepost.audit.overview import Overview
 from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
-from fencepost.locktest.results.search_figures import SearchFigures
+from fencepost.results.lock_test import CaseResult, Failure, LockTestResult, State
+from fencepost.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import load
 from tests.fencepost.audit.calm_scenario import CALM

@@ -13,9 +13,9 @@ from cluster.code_identity import Subject
 from fencepost.audit import untested
 from fencepost.audit.assessment import Assessment, AuditedRun
 from fencepost.audit.report import Audit
-from fencepost.locktest.results.merged_outcome import merged
-from fencepost.locktest.results.result import CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.report import bug_entry
+from fencepost.results.files import merged
+from fencepost.results.lock_test import CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import load

@@ -10,7 +10,7 @@ import pytest
 
 from fencepost.audit.assessment import Assessment, AuditedRun
 from fencepost.locktest.clusters import faults
-from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
+from fencepost.results.lock_test import BASICS, CaseResult, LockTestResult, State
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from tests.fencepost import everyones_lock

@@ -11,8 +11,8 @@ from bench.request_faults import BROKEN
 from fencepost.atomic_files import write_json
 from fencepost.findings.replaced_cases import is_replaced
 from fencepost.locktest.judging.failure_marks import of_search
-from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from fencepost.results.bug_marks import Basis, Mark
+from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from fencepost.suites.summary import result_of
 from tests.fencepost.findings.filed_failures import (
     OVERLAP,

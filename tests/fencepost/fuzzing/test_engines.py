@@ -14,9 +14,9 @@ from fencepost.fuzzing import dispatch
 from fencepost.fuzzing.dispatch import Engine, Searched
 from fencepost.fuzzing.simulated.fuzz import Tally
 from fencepost.locktest import runner
-from fencepost.locktest.results.result import Failure, LockTestResult
 from fencepost.locktest.running.activity import CountingExecutor
 from fencepost.locktest.running.case_executor import Executor
+from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop
 from fencepost.runs.results.outcome import Outcome

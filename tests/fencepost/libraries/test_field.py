@@ -16,7 +16,7 @@ from fencepost.commands.findings_page import RUNS, TESTS, saved
 from fencepost.exits import UserError
 from fencepost.findings_page import facts, guarantees, page, run_summaries
 from fencepost.findings_page.run_summaries import RunCounts
-from fencepost.locktest.results.result import LockTestResult, State
+from fencepost.results.lock_test import LockTestResult, State
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.suite_file import SuiteEntry, load
 from fencepost.store import index

@@ -50,8 +50,9 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results import result
 from fencepost.locktest.sequences import actions, generation
+from fencepost.results import lock_test
+from fencepost.results.files import read_test
 from fencepost.run_folder import ORIGIN, RunFolder
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
@@ -194,7 +195,7 @@ def _basics(test):
     """Return the rounds of basic checks that give the stored results."""
     failures = {name: one for one in (*test.parts, *test.unconfirmed) for name in one.cases}
     rounds = [], []
-    for case in (one for one in test.cases if one.fault == result.BASICS):
+    for case in (one for one in test.cases if one.fault == lock_test.BASICS):
         failure, answer = failures.get(case.name), CheckResult(case.title, case.reason)
         noted = CheckStatus.NOTE if f"{case.title}: {case.reason}" in test.notes else CheckStatus.FINE
         wrong = failure and CheckResult(case.title, case.reason, CheckStatus.WRONG, failure.violated, failure.promise)
@@ -214,9 +215,9 @@ def record(name, adapter, directory, variables, *, merge=False):
         "adapter": adapter,
         "variables": variables,
         "options": [spec.thorough, spec.lease_ms, scenario.get("seed", 0)],
-        "server": result.read(directory).server,
+        "server": read_test(directory).server,
         "versions": {name: document(test.versions).get(name) for name in ("system", "library", "subject")},
-        "basics": _basics(result.read(directory)),
+        "basics": _basics(read_test(directory)),
         "runs": [_run(one) for one in sorted(folders, key=lambda one: one.results.stat().st_mtime_ns)],
     }
     if merge:

@@ -16,10 +16,10 @@ from fencepost.console import progress
 from fencepost.findings import storage
 from fencepost.locktest import bug_stories
 from fencepost.locktest.bug_stories import BugStories
-from fencepost.locktest.results.result import Failure
 from fencepost.replays.reduction import stored
 from fencepost.replays.reduction.stored import Reduced, Reduction
 from fencepost.report import bug_entry
+from fencepost.results.lock_test import Failure
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.outcome import Outcome

@@ -13,8 +13,10 @@ import pytest
 from fencepost.commands.test import run_test
 from fencepost.exits import Finished
 from fencepost.locktest import runner
-from fencepost.locktest.results import result, summary
+from fencepost.locktest.results import summary
 from fencepost.output import junit, markdown
+from fencepost.results import lock_test
+from fencepost.results.files import read_test
 from tests.patience import PATIENCE_S, until
 
 #: Signals the process group, as a terminal does, when a function is first called.
@@ -66,7 +68,7 @@ def test_an_interrupt_gives_an_incomplete_result(phase, tmp_path):
         command, cwd=tmp_path, capture_output=True, text=True, start_new_session=True, timeout=PATIENCE_S, check=False
     )
     assert (done.returncode, "Traceback" in done.stderr) == (2, False), done.stdout + done.stderr
-    stored = result.read(folder := tmp_path / "store/latest")
+    stored = read_test(folder := tmp_path / "store/latest")
     assert (stored.exit_code, bool(stored.cases)) == (2, has_cases)
     assert all((folder / case.folder / "history.jsonl").exists() for case in stored.cases)
     assert [part for part in ("UNKNOWN", where[-1], stored.tally, stored.folder) if part not in done.stdout] == []
@@ -94,7 +96,7 @@ def test_an_interrupt_during_start_up_is_unknown(module, tmp_path):
 
 @pytest.mark.parametrize(("verdict", "stored", "code"), [("valid", 0, 2), ("invalid", 1, 1)])
 def test_an_interrupt_lets_the_requested_reports_finish(verdict, stored, code, tmp_path, monkeypatch, capsys):
-    done = result.LockTestResult("mine", "redis", verdict, stored, 1, str(tmp_path), {}, [], [], [], {}, [])
+    done = lock_test.LockTestResult("mine", "redis", verdict, stored, 1, str(tmp_path), {}, [], [], [], {}, [])
     monkeypatch.setattr(runner, "run", lambda *_, **__: (done, None))
     monkeypatch.setattr(junit, "write", lambda *_: signal.raise_signal(signal.SIGINT))
     with pytest.raises(Finished) as finished:

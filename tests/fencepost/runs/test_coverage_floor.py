@@ -146,7 +146,7 @@ def test_a_fault_after_the_end_of_the_workload_is_a_caveat(tmp_path, operations,
 
 def test_a_suite_shows_the_caveats_of_a_pass(project):
     suite = fencepost("suite", "waived.yaml", "-j1", "--junit=j.xml", "--markdown=m.md", cwd=project)
-    assert suite.returncode == 0
+    assert "\npassed " in suite.stdout
     for text in (unwrapped(suite.stdout), (project / "j.xml").read_text(), (project / "m.md").read_text()):
         assert SKIPPED in text
 

@@ -8,7 +8,7 @@ import msgspec
 import checker
 from fencepost.atomic_files import write_json
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.results.result import LockTestResult
+from fencepost.results.lock_test import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry

@@ -9,10 +9,10 @@ import msgspec
 import pytest
 
 from cluster.code_identity import Subject
-from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
-from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.results.bug_marks import Basis, Mark
 from fencepost.results.failure import Trigger
+from fencepost.results.lock_test import CaseResult, Failure, LockTestResult, State
+from fencepost.results.search_figures import SearchFigures
 from tests.fencepost.typed import fencepost
 
 

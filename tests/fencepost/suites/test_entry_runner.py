@@ -242,16 +242,12 @@ def test_a_missing_file_does_not_keep_the_others_from_running(tmp_path: Path) ->
 
 def test_a_repetition_counts_violations_and_claims() -> None:
     repetition = Repetition(5, (VALID, VIOLATED, VIOLATED, HARNESS))
-    assert repetition.exit is Exit.VIOLATED
     assert repetition.describe() == "2 of 4 runs failed a check (50%): fencing 2; Fencepost failed in 1"
     document = repetition.to_dict()
     assert (document["times"], document["runs"], document["violated"]) == (5, 4, 2)
     assert document["claims"] == {"fencing": 2}
-    assert Repetition(5, (VALID, VALID)).exit is Exit.UNKNOWN
     stopped = Repetition(5, (VALID, VALID), "the store cannot be written")
-    assert stopped.exit is Exit.HARNESS
     assert stopped.describe().endswith("(0%); no further run could start: the store cannot be written")
-    assert Repetition(5, (VIOLATED,), "the store cannot be written").exit is Exit.VIOLATED
 
 
 def test_a_green_that_means_nothing_is_red() -> None:

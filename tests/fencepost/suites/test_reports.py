@@ -12,7 +12,7 @@ from junitparser import JUnitXml
 
 from fencepost.commands import fail_on
 from fencepost.exits import UserError
-from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry

@@ -10,12 +10,11 @@ from fencepost import api
 from fencepost.audit import untested
 from fencepost.audit.assessment import Assessment, AuditedRun
 from fencepost.audit.scope import Scope
-from fencepost.locktest.results.merged_outcome import merged
-from fencepost.locktest.results.result import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
-from fencepost.locktest.results.search_figures import SearchFigures
+from fencepost.results.files import merged
+from fencepost.results.lock_test import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
+from fencepost.results.search_figures import SearchFigures
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import entry_tests
 from fencepost.suites.summary import Summary
 
 CLAIM = "mutual-exclusion"
@@ -69,12 +68,10 @@ def searched(folder, injected, missed):
     return stored(folder, Status.PASSED, search=figures, not_tested=dict.fromkeys(missed, "too short"))[1]
 
 
-def test_a_fault_that_one_search_missed_is_not_called_untested(tmp_path):
-    _, test = stored(tmp_path / "test/1", Status.PASSED, not_tested={"error reply": "TLS"})
-    first = searched(tmp_path / "fuzz/1", ["kill"], ["partition", "pause"])
-    second = searched(tmp_path / "fuzz/2", ["partition", "pause"], ["kill"])
-    assert entry_tests.combined([test, first]).untested == ["error reply", "2 kinds of fault in the search"]
-    assert entry_tests.combined([test, first, second]).untested == ["error reply"]
+def test_a_fault_that_one_search_missed_is_attributed_to_it(tmp_path):
+    first = searched(tmp_path / "fuzz/1", ["kill"], ["partition"])
+    second = searched(tmp_path / "fuzz/2", ["partition", "kill"], [])
+    assert "partition (in one search" in Summary("suite", (first, second)).headline
 
 
 def test_an_audit_counts_the_faults_of_the_periods_that_a_search_deleted(tmp_path):

@@ -11,8 +11,8 @@ from cluster import redaction
 from cluster.libraries.runtime import line_coverage, line_trace
 from fencepost.locktest.judging import lock_coverage
 from fencepost.locktest.results import html_report, summary
-from fencepost.locktest.results.result import LockTestResult
 from fencepost.output import markdown
+from fencepost.results.lock_test import LockTestResult
 from fencepost.run_folder import RunFolder
 from tests.fencepost import printed
 

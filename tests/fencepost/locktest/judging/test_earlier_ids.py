@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results.result import LockTestResult
 from fencepost.results.bug import Bug
+from fencepost.results.lock_test import LockTestResult
 from fencepost.results.signature import Signature
 from tests.fencepost.locktest.scripted_lock import TWO_HOLDERS, result_of
 

@@ -16,10 +16,10 @@ from checker.claims.catalog import EXCLUSION
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest.judging import result_aggregation
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results.merged_outcome import merged
-from fencepost.locktest.results.result import State
-from fencepost.locktest.results.verdict import judged
 from fencepost.locktest.sequences import actions
+from fencepost.results.files import merged
+from fencepost.results.lock_test import State
+from fencepost.results.of_test import judged
 from tests.fencepost.locktest import replay
 from tests.sampling import first_quick
 

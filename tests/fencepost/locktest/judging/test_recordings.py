@@ -11,7 +11,7 @@ from checker.faults.client_contact import SERVER_OUT
 from fencepost.audit import verification
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results.result import State
+from fencepost.results.lock_test import State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from tests.fencepost.diagnosis import checked_entries

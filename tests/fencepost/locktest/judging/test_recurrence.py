@@ -7,7 +7,7 @@ import pytest
 
 from fencepost.audit import verification
 from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.results import result as results
+from fencepost.results.files import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from tests.fencepost.findings.recorded_nights import runs_of
@@ -120,9 +120,7 @@ def test_a_hang_becomes_a_finding_and_passes_the_check_of_an_audit(tmp_path):
     assert ("release hung" in finding.shown.sentence, bool(finding.steps)) == (True, True)
 
     test, checked = run.folder, SimpleNamespace(problems=[], facts=[])
-    status = verification._recheck_test(
-        RunFolder(test), results.read(test), "test", lambda run, _: run.judge(), checked
-    )
+    status = verification._recheck_test(RunFolder(test), read_test(test), "test", lambda run, _: run.judge(), checked)
     assert status is Status.VIOLATION
     assert not checked.problems
 

@@ -16,7 +16,7 @@ from fencepost.locktest.cases.case_scenario import (
 from fencepost.locktest.cases.client_fault_cases import CLIENT_CLOCKS
 from fencepost.locktest.cases.usage_cases import USAGE_WAIVERS
 from fencepost.locktest.judging import root_causes
-from fencepost.locktest.results.result import State
+from fencepost.results.lock_test import State
 from nemesis.kinds import DROP_REQUEST
 from tests.fencepost.locktest.scripted_lock import FINE, LATE_RELEASE, SLOW, TWO_HOLDERS, attempt, subject
 

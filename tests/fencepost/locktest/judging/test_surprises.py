@@ -14,7 +14,7 @@ from cluster.libraries.message_formats import JsonProtocol
 from fencepost.audit import verification
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results import result as results
+from fencepost.results.files import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.stored_run import StoredRun
@@ -120,7 +120,7 @@ def test_an_outage_of_a_step_in_two_cases_is_a_finding_that_passes_the_check_of_
     assert all("no leader" in str(finding.shown) for finding in findings)
 
     test, checked = runs[0].folder, SimpleNamespace(problems=[], facts=[])
-    done = results.read(test)
+    done = read_test(test)
     done.reruns.clear()  # they were not recorded
     done.cases[:] = [case for case in done.cases if case.name in steps]
     status = verification._recheck_test(RunFolder(test), done, "test", lambda run, _: run.judge(), checked)

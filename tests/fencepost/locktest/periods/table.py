@@ -32,10 +32,10 @@ from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.planning.agenda import Agenda
-from fencepost.locktest.results import result
-from fencepost.locktest.results.result import State
 from fencepost.locktest.running import case_directories, case_executor
 from fencepost.locktest.running.case_executor import Executor
+from fencepost.results.files import TEST_FILE, read_test
+from fencepost.results.lock_test import State
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases, userns_fork
 from fencepost.scenario.lock_test import LockTestSpec
@@ -214,7 +214,7 @@ def _run(folder, scratch):
 
 
 def _record(row, command, directory, scratch):
-    done = result.read(directory)
+    done = read_test(directory)
     folders = [RunFolder(path) for path in RunFolder(directory).cases.iterdir() if RunFolder(path).results.exists()]
     if command == "test" and not done.only:  # a whole test would take seconds to replay
         passed = {case.folder for case in done.runs if case.state is not State.BROKEN and case.name not in TRACES}
@@ -236,7 +236,7 @@ def _run_live(row, command, scratch):
         (scratch / (target := "search.yaml")).write_text(json.dumps(scenario))
     signal.signal(signal.SIGINT, lambda *_: None)  # the command heals and reports first
     subprocess.run([sys.executable, "-c", _KEEPING, command, target, *options.split()], cwd=scratch, check=False)
-    return next(scratch.glob(f"store/*/2*/{result.FILE}")).parent
+    return next(scratch.glob(f"store/*/2*/{TEST_FILE}")).parent
 
 
 if __name__ == "__main__":

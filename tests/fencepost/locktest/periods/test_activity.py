@@ -8,9 +8,9 @@ import pytest
 
 from fencepost.locktest.periods.activity import SLICES_MAX, ActivityLog
 from fencepost.locktest.results import html_report, summary
-from fencepost.locktest.results.result import LockTestResult
-from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.output import markdown
+from fencepost.results.lock_test import LockTestResult
+from fencepost.results.search_figures import SearchFigures
 from tests.fencepost import printed
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
 

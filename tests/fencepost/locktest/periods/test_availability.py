@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from checker.history import NEMESIS
 from cluster.systems.base import Outcome
-from fencepost.locktest.results import result as results
-from fencepost.locktest.results.result import EXPIRY, FULL_CRASH
+from fencepost.results.files import read_test
+from fencepost.results.lock_test import EXPIRY, FULL_CRASH
 from fencepost.suites import entry_tests
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
@@ -494,7 +494,7 @@ def test_expiry_is_judged_although_the_clients_were_too_slow_to_compete(model, c
 
 def test_a_summary_does_not_count_expiry_as_a_kind_of_fault(tmp_path):
     done, _ = fuzz(Model, tmp_path / "store", cut_off=(".1", 5))
-    test = results.read(Path(done["folder"]))
+    test = read_test(Path(done["folder"]))
     test.not_tested.update(dict.fromkeys("abcdefgh", "a longer search is needed"))
     assert {EXPIRY, "8 kinds of fault"} <= set(next(test._brief_omissions()).removeprefix("not tested: ").split(", "))
     in_suite = entry_tests.combine([test, test]).not_tested

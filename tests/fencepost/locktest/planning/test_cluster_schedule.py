@@ -30,7 +30,7 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.locktest.planning import cluster_plan
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results.result import State
+from fencepost.results.lock_test import State
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import fault_plan
 from fencepost.scenario.lock_test import LockTestSpec

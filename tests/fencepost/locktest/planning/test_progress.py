@@ -6,7 +6,7 @@ from fencepost.locktest.planning import time_needed
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results import summary
-from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from tests.fencepost.locktest.planning.started_progress import started
 
 

@@ -12,8 +12,8 @@ from fencepost.findings import accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results import bug_entries, summary
-from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from fencepost.output import junit, markdown
+from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from tests.fencepost import printed
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 

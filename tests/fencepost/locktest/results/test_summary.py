@@ -15,8 +15,10 @@ from fencepost import vocabulary
 from fencepost.diagnosis import mistakes
 from fencepost.exits import UserError
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.results import bug_entries, html_report, result, summary
+from fencepost.locktest.results import bug_entries, html_report, summary
 from fencepost.output import markdown
+from fencepost.results import lock_test
+from fencepost.results.files import TEST_FILE
 from fencepost.run_folder import RunFolder
 from tests.checker import script
 from tests.fencepost import printed
@@ -29,7 +31,7 @@ def found(tmp_path_factory):
     """Return the stored test of a lock that checks the owner neither in its release nor in its renewal."""
     (folder := tmp_path_factory.mktemp("a store") / "test" / "2026-01-01T00-00-00Z").mkdir(parents=True)
     test = replayed("rq-scheduler", folder)
-    (folder / result.FILE).write_bytes(msgspec.json.encode(test))
+    (folder / TEST_FILE).write_bytes(msgspec.json.encode(test))
     for failure in test.failures:
         RunFolder(folder / failure.folder).repro.touch()
     return test, folder
@@ -63,7 +65,7 @@ def test_every_format_has_the_same_words(found):
 
 
 def test_a_caveat_precedes_the_verdict(found):
-    passed = next(one for one in found[0].cases if one.state is result.State.HELD)
+    passed = next(one for one in found[0].cases if one.state is lock_test.State.HELD)
     green = replace(
         found[0], verdict="valid", failures=[], problems=[], left_out={}, cases=[replace(passed, starved=True)]
     )
@@ -73,8 +75,8 @@ def test_a_caveat_precedes_the_verdict(found):
 
 @pytest.mark.parametrize(("verbose", "shown"), [(False, [1, 2, 6]), (True, [1, 2, 3, 4, 5, 6])])
 def test_a_summary_names_the_nearest_callers_and_the_outermost(found, verbose, shown):
-    frames = tuple(result.Frame("lock.py", line, "call", "") for line in range(7))
-    failure = replace(found[0].failures[0], source=result.Source("sent DEL", frames))
+    frames = tuple(lock_test.Frame("lock.py", line, "call", "") for line in range(7))
+    failure = replace(found[0].failures[0], source=lock_test.Source("sent DEL", frames))
     text = printed.of_test(replace(found[0], failures=[failure]), verbose=verbose)
     assert list(map(int, re.findall(r"called from lock.py:(\d)", text))) == shown
 

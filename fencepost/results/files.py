@@ -1,20 +1,54 @@
-"""Merges all cases of a `fencepost test` into one result, so that the store, suites and audits treat it as one run."""
+"""Reads and writes the released files of a result: `results.json` of a run, and `test.json` of a test or search.
+
+A test has a `results.json` too, because the store's index, `run --json` and users' scripts read one in every directory.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
 
 from checker import COVERAGE, Finding, Results, Verdict
 from checker.run_warnings import message_kind
 from checker.verdict import BELOW_FLOOR, ClaimResult
-from fencepost.exits import Exit, worst
-from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
-from fencepost.locktest.results.verdict import judged
+from fencepost.atomic_files import document, write_json
+from fencepost.exits import Exit, UserError, worst
 from fencepost.results.gap import Gap, Kind
+from fencepost.results.lock_test import BASICS, CaseResult, LockTestResult, State
+from fencepost.results.of_test import judged
+from fencepost.run_folder import RunFolder
+from fencepost.stored_results import results_of
 
+TEST_FILE = RunFolder(Path()).test.name
 _VERDICTS = {State.BROKEN: Verdict.INVALID, State.UNKNOWN: Verdict.UNKNOWN, State.HELD: Verdict.VALID}
 _NOT_ADDITIVE = ("nodes_with_clients", "fault_kinds")
+
+
+def read_results(folder: RunFolder) -> Results:
+    """Return the results in a directory of any release; they are empty if it has none. Raises ValidationError."""
+    return results_of(document(folder.results))
+
+
+def write_results(folder: RunFolder, content: Mapping[str, Any]) -> None:
+    write_json(folder.results, content)
+
+
+def read_test(folder: Path) -> LockTestResult | None:
+    """Return the result of the `fencepost test` stored in `folder`, or None if it holds none. Raises UserError."""
+    try:
+        return msgspec.json.decode((folder / TEST_FILE).read_bytes(), type=LockTestResult)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except (OSError, msgspec.DecodeError) as problem:
+        raise UserError(f"{folder / TEST_FILE} cannot be read: {problem}") from problem
+
+
+def write_test(folder: RunFolder, test: LockTestResult) -> None:
+    write_json(folder.test, msgspec.to_builtins(test))
 
 
 def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
-from pathlib import Path
 
 import msgspec
 from msgspec.structs import force_setattr
@@ -19,15 +18,13 @@ from fencepost import vocabulary
 from fencepost.diagnosis.frames import Frame as Frame
 from fencepost.diagnosis.frames import Source as Source
 from fencepost.diagnosis.mistakes import Mistake as Mistake
-from fencepost.exits import UserError
-from fencepost.locktest.results.coverage import FileCoverage
-from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.results.bug import Bug
+from fencepost.results.coverage import FileCoverage
 from fencepost.results.failure import BASICS as BASICS
 from fencepost.results.failure import Failure as Failure
+from fencepost.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
 
-FILE = "test.json"
 UNCONFIRMED = "seen, but no rerun has repeated it"
 #: What a search lists as not tested, beside kinds of fault, until it has seen an abandoned lock expire.
 EXPIRY = "expiry of abandoned locks"
@@ -291,13 +288,3 @@ def _count(phrase: str, cases: Iterable[CaseResult]) -> Iterator[str]:
 def _kind_of_case(name: str, fault: str) -> str:
     """Return the start of a cluster case's name, which `-k` takes; or else the case's fault."""
     return ".".join(name.split(".")[:2]) if name.startswith("cluster.") else fault
-
-
-def read(folder: Path) -> LockTestResult | None:
-    """Return the result of the `fencepost test` stored in `folder`, or None if it holds none. Raises UserError."""
-    try:
-        return msgspec.json.decode((folder / FILE).read_bytes(), type=LockTestResult)
-    except (FileNotFoundError, NotADirectoryError):
-        return None
-    except (OSError, msgspec.DecodeError) as problem:
-        raise UserError(f"{folder / FILE} cannot be read: {problem}") from problem

@@ -9,10 +9,10 @@ from pathlib import Path
 from checker.severity import harm_of, is_safety
 from fencepost import vocabulary
 from fencepost.exits import Exit
-from fencepost.locktest.results.result import UNCONFIRMED, CaseResult, LockTestResult, State
 from fencepost.report.bug_entry import BugEntry
 from fencepost.results.bug import Bug
 from fencepost.results.gap import Gap, Kind
+from fencepost.results.lock_test import UNCONFIRMED, CaseResult, LockTestResult, State
 from fencepost.results.result import Result
 from fencepost.vocabulary import plain
 
