@@ -112,8 +112,8 @@ class SupportsInstalledProgram(Protocol):
     def mixed_releases(self) -> str | None:
         """Return a warning if the nodes have different releases."""
 
-    def has_installed(self, artefact: Path) -> bool:
-        """Return whether every node's installation has this file or directory of this machine. Raises OSError."""
+    def differences_from(self, artefact: Path) -> str | None:
+        """Describe how the nodes' installations differ from this file or directory, if they do. Raises OSError."""
 
 
 def build_digests(components: Sequence[Subject]) -> tuple[str, str, str]:

@@ -70,6 +70,13 @@ mkdir -p /etc/systemd/logind.conf.d
 printf '[Login]\\nKillUserProcesses=yes\\n' >/etc/systemd/logind.conf.d/kill.conf
 echo "Port $2" >/etc/ssh/sshd_config.d/port.conf
 chmod 666 /dev/fuse
+# These would reach the machine's kernel or devices, or the network.
+systemctl mask systemd-sysctl systemd-binfmt proc-sys-fs-binfmt_misc.automount systemd-modules-load getty.target \\
+  sys-kernel-debug.mount sys-kernel-tracing.mount sys-kernel-config.mount sys-fs-fuse-connections.mount \\
+  dev-hugepages.mount timers.target redis-server
+umount -R /sys/fs/cgroup
+mount -t cgroup2 none /sys/fs/cgroup
+[ -e /sys/fs/cgroup/cgroup.type ]  # the machine's root group lacks this file
 exec /lib/systemd/systemd
 """
 
@@ -81,7 +88,7 @@ _SYSTEMD_RIGHTS: Mapping[str, Any] = {
     "security_opt": ["seccomp=unconfined", "apparmor=unconfined"],
     "devices": ["/dev/fuse"],
     "tmpfs": {"/run": "", "/run/lock": "", "/tmp": ""},
-    "volumes": ["/sys/fs/cgroup/systemd:/sys/fs/cgroup/systemd"],
+    "cgroupns": "private",
     "environment": {"container": "docker"},
 }
 
@@ -129,6 +136,7 @@ class Lab:
             "nft list tables | grep -i fencepost; iptables-save 2>/dev/null | grep -i fencepost;"
             "systemctl list-units --all --no-legend 'fencepost-*' 2>/dev/null;"
             "ls -d /root/.fencepost/* /root/.fencepost /home/*/.fencepost/* /home/*/.fencepost 2>/dev/null;"
+            "ls -d /var/lib/fencepost /run/systemd/system/*/zz-fencepost-* 2>/dev/null;"
             "grep -lsa FENCEPOST_RUN= /proc/[0-9]*/environ | cut -d/ -f3 | xargs -r ps -o args= -ww -p",
         )
         return [line for line in found.splitlines() if line.strip()]

@@ -133,6 +133,8 @@ class LibraryClients:
         self.unforked: set[str] = set()
         #: The clients that start only when they are first connected to. The others are not told of them.
         self.standby: set[str] = set()
+        #: Starts each key that the library gets, but none in the history.
+        self.key_prefix = ""
         #: Called with the name of each client whose process ends by itself, and with an account of that.
         self.on_exit: Callable[[str, str], object] = lambda *_: None
         #: Called with a client's name and with what it has logged.
@@ -203,7 +205,7 @@ class LibraryClients:
         """
         process = self._processes.get(name)
         if name not in self._starting and process is not None and process.usable:
-            return LibraryClient(process, self._numbers, timeout, self._released, self.adapter)
+            return LibraryClient(process, self._numbers, timeout, self._released, self.adapter, self.key_prefix)
         if name not in self._starting and name not in self._down:
             task = self._starting[name] = asyncio.create_task(self._start(name), name=f"start of {name}")
             task.add_done_callback(lambda done: self._started(name, done))
@@ -460,6 +462,7 @@ class LibraryClient:
         timeout: float,
         released: set[int] | None = None,
         adapter: Adapter | None = None,
+        key_prefix: str = "",
     ) -> None:
         """Create a client that forwards calls to `process`.
 
@@ -471,6 +474,7 @@ class LibraryClient:
         self._kept_alive = adapter is not None and adapter.promises.get("lease") in ("renewed", "session")
         self._answers = adapter is None or "answers" not in adapter.unpromised
         self._released = released
+        self._key_prefix = key_prefix
         self._process = process
         self._numbers = numbers
         self._timeout = timeout
@@ -504,7 +508,7 @@ class LibraryClient:
         wait_s = UNLIMITED if wait_ms == UNLIMITED else wait_ms / 1000
         limit_s = math.inf if wait_ms == UNLIMITED else self._timeout + wait_s
         times = {"lease_s": lease_ms / 1000, "wait_s": wait_s, "timeout_s": self._timeout}
-        answer = await self._ask(limit_s, call, key=key, lock=lock, **times)
+        answer = await self._ask(limit_s, call, key=self._key_prefix + key, lock=lock, **times)
         if isinstance(answer, Outcome):
             return answer
         if answer.get("fail") == UNABLE:

@@ -307,6 +307,13 @@ class SupportsSetupJobs(Protocol):
 
 
 @runtime_checkable
+class SupportsKeyPrefix(Protocol):
+    """A place whose server may have the locks of earlier runs. Clients then start each key with `key_prefix`."""
+
+    key_prefix: str
+
+
+@runtime_checkable
 class SupportsNotices(Protocol):
     def notices(self) -> Sequence[str]:
         """Return the problems of the set-up that did not keep the nodes from starting, but may explain a result."""

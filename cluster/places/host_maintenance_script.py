@@ -2,11 +2,14 @@
 
 look PORT SUDO              print the host's properties as JSON; SUDO "no" forbids sudo
 lay-out FOLDER RUN WHEEL    create the run directory; stdin has a one-line marker, then the wheel
-turn PORT                   wait until no other run has the port's turn, and keep it while stdin has heartbeats
+turn PORT TOKEN             wait until no other run has the port's turn, and keep it while stdin has heartbeats
+borrow RUN UNIT             stop a systemd service, and keep systemd from restarting it until the run's `end`
+share RUN FOLDER USER       move the node's directory to where another user can reach it
 program NAME ARGUMENT...    print the version and the digests of an installed program as JSON
-has NAME                    print whether the program is installed with the files on stdin, which are JSON
+files UNIT PATTERN...       print one digest of the files of a unit, which may be "", and of the patterns
+compare NAME PATTERN...     print how the program's installation differs from the files on stdin; both are JSON
 list FOLDER                 print the runs with leftover directories or processes as JSON
-end RUN                     kill the run's processes and remove its rules; print the failures as JSON
+end RUN                     kill the run's processes, remove its rules, restore its unit; print the failures as JSON
 pack FOLDER                 write the directory as a tar archive
 clear RUN FOLDER            remove the run directory, and FOLDER if it is then empty; print the failures as JSON
 
@@ -20,10 +23,12 @@ from __future__ import annotations
 import contextlib
 import errno
 import getpass
+import glob
 import hashlib
 import json
 import os
 import platform
+import pwd
 import re
 import select
 import shutil
@@ -34,9 +39,36 @@ import sys
 import tarfile
 import time
 import zipfile
+from collections.abc import Callable
 
 RUN_VARIABLE = "FENCEPOST_RUN"
 MARK = "mark.json"
+#: An agent's node port. Another login finds it here, since it does not know the directory with the MARK.
+PORT_VARIABLE = "FENCEPOST_TURN"
+#: Has the node directories of servers with a user of their own, who cannot enter the login's home.
+SHARED = "/var/lib/fencepost"
+
+#: A reboot empties this directory, and so ends a run's settings too.
+DROP_IN = "/run/systemd/system/{unit}.d/zz-fencepost-{run}.conf"
+WAS_ACTIVE = "# The unit was active before this run of Fencepost.\n"
+#: Nothing but the run may end a fault, and a killed service must not reboot its host.
+BORROWED = """\
+[Unit]
+StartLimitIntervalSec=0
+FailureAction=none
+SuccessAction=none
+[Service]
+Restart=no
+RestartForceExitStatus=
+WatchdogSec=0
+"""
+#: A plain stop would also stop the units that require this one.
+STOP_ALONE = ("systemctl", "stop", "--job-mode=ignore-dependencies")
+#: Above systemd's default timeout for a start or a stop.
+UNIT_BUDGET_S = 100.0
+
+#: What a running server writes into its installation.
+OUTPUT = (".log", ".pid", ".lock", ".pyc")
 
 KILL_BUDGET_S = 5.0
 TOOL_BUDGET_S = 10.0
@@ -47,6 +79,10 @@ VERSION_BUDGET_S = 60.0
 WAITING, TAKEN = "waiting", "taken"
 #: A turn ends after this long without a heartbeat.
 TURN_SILENCE_S = 60.0
+#: A turn outlasts a dropped connection by this long, which covers a heartbeat and the attempts to reconnect.
+TURN_GRACE_S = 15.0
+#: In place of a heartbeat, this ends the turn at once.
+RELEASE = b"."
 TURN_POLL_S = 0.1
 
 
@@ -168,17 +204,25 @@ def free(port: int) -> bool:
     return True
 
 
-def turn(port: int) -> None:
+def turn(port: str, token: str) -> None:
     """Bind the name that stands for the port once it is free, and keep it. See `cluster.places.ssh.turns`."""
-    state, heard = "", time.monotonic()
-    with socket.socket(socket.AF_UNIX) as sock:
-        while time.monotonic() - heard < TURN_SILENCE_S:
-            if state != TAKEN and (now := TAKEN if binds(sock, f"\0fencepost-turn-{port}") else WAITING) != state:
+    with socket.socket(socket.AF_UNIX) as name, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as relayed:
+        if not binds(relayed, holder := f"\0fencepost-holder-{token}"):
+            print(TAKEN, flush=True)
+            while relayed.sendto(os.read(0, 4096), holder):  # the end of the input is passed on too
+                pass
+            return
+        state, sources, deadline = "", {0, relayed.fileno()}, time.monotonic() + TURN_SILENCE_S
+        while time.monotonic() < deadline:
+            if state != TAKEN and (now := TAKEN if binds(name, f"\0fencepost-turn-{port}") else WAITING) != state:
                 print(state := now, flush=True)
-            if select.select([0], [], [], TURN_POLL_S)[0]:
-                if not os.read(0, 4096):
+            for source in select.select(sources, [], [], TURN_POLL_S)[0]:
+                heard = os.read(source, 4096)
+                if RELEASE in heard or (not heard and state == WAITING):
                     return
-                heard = time.monotonic()
+                deadline = time.monotonic() + (TURN_SILENCE_S if heard else TURN_GRACE_S)
+                if not heard:
+                    sources.discard(0)
 
 
 def binds(sock: socket.socket, name: str) -> bool:
@@ -189,6 +233,71 @@ def binds(sock: socket.socket, name: str) -> bool:
             raise
         return False
     return True
+
+
+def properties(name: str) -> dict[str, str]:
+    """Return what systemd knows of a unit; nothing if the host has no systemd."""
+    lines = (output_of("systemctl", "show", "--", name) or "").splitlines()
+    return dict(line.partition("=")[::2] for line in lines)
+
+
+def service(name: str) -> dict[str, str]:
+    """Return the properties of a systemd service, or exit with the reason why there is none."""
+    found = properties(name)
+    if found.get("LoadState") != "loaded" or not found["Id"].endswith(".service") or set(name) & set("*?["):
+        sys.exit(f"{name} is not a systemd service here: check `systemd_unit` with `systemctl status {name}`")
+    return found
+
+
+def borrow(run: str, name: str) -> None:
+    found = service(name)
+    path = DROP_IN.format(unit=found["Id"], run=run)
+    if glob.glob(DROP_IN.format(unit=found["Id"], run="*")):
+        sys.exit(f"another run has {name}: if that run has ended, use `fencepost clean --hosts FILE`")
+    ties = {"TriggeredBy": "restart", "UpheldBy": "restart", "BoundBy": "end with"}
+    for tie, effect in ties.items():
+        for other in found.get(tie, "").split():
+            if call("systemctl", "is-active", other):
+                sys.exit(f"{other} would {effect} {name} after a kill: stop {other} for the test")
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "w") as file:
+        file.write(WAS_ACTIVE * (found["ActiveState"] not in ("inactive", "failed", "deactivating")) + BORROWED)
+    if not (call("systemctl", "daemon-reload") and call(*STOP_ALONE, name, budget_s=UNIT_BUDGET_S)):
+        sys.exit(f"{name} could not be stopped: see `systemctl status {name}`")
+
+
+def give_back(run: str) -> list[str]:
+    """Restore the unit that the run has borrowed, and return the failures. New processes have no fault left."""
+    for path in glob.glob(DROP_IN.format(unit="*", run=run)):
+        name = os.path.basename(os.path.dirname(path)).removesuffix(".d")
+        with open(path) as file:
+            was_active = file.readline() == WAS_ACTIVE
+        call("systemctl", "kill", "--signal=CONT", name)
+        if not call(*STOP_ALONE, name, budget_s=UNIT_BUDGET_S):
+            return [f"{name} could not be stopped"]
+        os.remove(path)
+        with contextlib.suppress(OSError):
+            os.rmdir(os.path.dirname(path))
+        call("systemctl", "daemon-reload")
+        call("systemctl", "reset-failed", name)
+        if was_active and not call("systemctl", "start", name, budget_s=UNIT_BUDGET_S):
+            return [f"{name} was running before the run, but does not start now"]
+    return []
+
+
+def share(run: str, folder: str, name: str) -> None:
+    try:
+        user = pwd.getpwnam(name)
+    except KeyError:
+        sys.exit(f"there is no user {name}, whom `run_as` names")
+    os.umask(0o022)
+    home, link = f"{SHARED}/{run}/node", f"{folder}/{run}/node"
+    os.makedirs(f"{home}/data", 0o700)
+    os.chown(f"{home}/data", user.pw_uid, user.pw_gid)
+    os.chown(home, 0, user.pw_gid)
+    os.chmod(home, 0o1770)  # the user must not replace the logs, which root writes
+    shutil.rmtree(link)
+    os.symlink(home, link)
 
 
 def program(name: str, arguments: list[str]) -> dict[str, str] | None:
@@ -233,7 +342,7 @@ def started_by(path: str) -> list[str]:
     named = {os.path.realpath(one) for word in words for one in (word, *(f"{home}/{word}" for home in homes))}
     own = (one for one in named if one.startswith(tuple(f"{home}/" for home in homes)) and os.path.isfile(one))
     # The digest of a private file would let a reader test guesses of a secret.
-    return sorted(one for one in own if os.stat(one).st_mode & 0o004 and not one.endswith((".log", ".pid", ".lock")))
+    return sorted(one for one in own if os.stat(one).st_mode & 0o004 and not one.endswith(OUTPUT))
 
 
 def installations(path: str) -> list[str]:
@@ -242,13 +351,55 @@ def installations(path: str) -> list[str]:
     return [folder, os.path.dirname(folder)] if os.path.basename(folder) in ("bin", "sbin") else [folder]
 
 
-def has(name: str, digests: dict[str, str]) -> bool:
-    """Return whether a program's installation has files with these relative paths and digests."""
+def files_in(path: str) -> list[str]:
+    """Return the file itself, or a directory's files without the output of running them."""
+    found, visited = [path], set()
+    for parent, folders, files in os.walk(path, followlinks=True):
+        if os.path.realpath(parent) in visited or os.path.basename(parent) == ".git":
+            folders.clear()
+            continue
+        visited.add(os.path.realpath(parent))
+        folders.sort()
+        found += [os.path.join(parent, name) for name in sorted(files) if not name.endswith(OUTPUT)]
+    return list(filter(os.path.isfile, found))
+
+
+def matching(pattern: str) -> list[str]:
+    return [file for path in sorted(glob.glob(pattern, recursive=True)) for file in files_in(path)]
+
+
+def release_digest(unit_name: str, *patterns: str) -> str:
+    """Return one digest of a unit's own files and of those that match the patterns, or exit if one is missing."""
+    digests = {}
+    for pattern in patterns:
+        matches = {file: digest(file) for file in matching(pattern)}
+        if not matches or "" in matches.values():
+            sys.exit(f"{pattern}, which `release_files` lists, is missing or can't be read")
+        digests.update(matches)
+    if unit_name:
+        found = service(unit_name)
+        paths = [found.get("FragmentPath", ""), *found.get("DropInPaths", "").split()]
+        digests.update({path: digest(path) for path in paths if "/zz-fencepost-" not in path})
+    return hashlib.sha256(json.dumps(digests, sort_keys=True).encode()).hexdigest()
+
+
+def compare(name: str, artefact: str | dict[str, str], patterns: list[str]) -> list[str]:
+    """Return how a program's installation differs from a file's digest, or a directory's digests by relative path.
+
+    `patterns` are the release's files, if the system lists them.
+    """
     if (path := find(name)) is None:
-        return False
-    if len(digests) == 1:  # a file of a release is often renamed when it is installed
-        return not {digest(one) for one in (path, *started_by(path))}.isdisjoint(digests.values())
-    return any(all(digest(f"{home}/{one}") == digests[one] for one in digests) for home in installations(path))
+        return [f"{name} is missing"]
+    listed = {os.path.realpath(file) for pattern in patterns for file in matching(pattern)}
+    if isinstance(artefact, str):  # a file of a release is often renamed when it is installed
+        return [] if artefact in map(digest, (path, *started_by(path), *listed)) else [f"{path} differs"]
+    home = max(installations(path), key=lambda home: sum(os.path.exists(f"{home}/{one}") for one in artefact))
+    wanted = {f"{home}/{one}": value for one, value in artefact.items()}
+    is_shared = re.fullmatch("(/usr(/local)?|.*/.local)?(/s?bin)?/?", home)
+    present = listed.difference(patterns) if patterns or is_shared else set(files_in(home))
+    extra = sorted(one for one in present - wanted.keys() if one.startswith(f"{home}/"))
+    changed = [f"{one} is missing or differs" for one, value in wanted.items() if digest(one) != value]
+    return changed + [f"{one} is not in the subject" for one in extra]
 
 
 def digest(path: str) -> str:
@@ -295,7 +446,7 @@ def processes() -> dict[str, list[int]]:
             if state in "ZX":
                 continue
             parents[pid] = int(parent)
-            if run := run_of(pid):
+            if run := environment_of(pid).get(RUN_VARIABLE):
                 runs[pid] = run
     found: dict[str, list[int]] = {}
     for pid in parents:
@@ -307,22 +458,24 @@ def processes() -> dict[str, list[int]]:
     return found
 
 
-def run_of(pid: int) -> str | None:
-    """Return the run named in the process's environment. Raises OSError."""
+def environment_of(pid: int) -> dict[str, str]:
+    """Return a process's environment. Raises OSError."""
     with open(f"/proc/{pid}/environ", "rb") as file:
-        variables = file.read().decode(errors="replace").split("\0")
-    runs = [value for name, _, value in (variable.partition("=") for variable in variables) if name == RUN_VARIABLE]
-    return runs[0] if runs else None
+        return dict(one.partition("=")[::2] for one in file.read().decode(errors="replace").split("\0"))
 
 
 def list_runs(folder: str) -> list[dict[str, object]]:
     running = processes()
     runs: dict[str, dict[str, object]] = {run: {"processes": len(pids)} for run, pids in running.items()}
+    for run, pids in running.items():
+        for pid in pids:
+            with contextlib.suppress(OSError, KeyError):
+                runs[run]["port"] = environment_of(pid)[PORT_VARIABLE]
     with contextlib.suppress(OSError):
         for run in os.listdir(folder):
             with contextlib.suppress(OSError, ValueError), open(os.path.join(folder, run, MARK)) as file:
                 runs.setdefault(run, {"processes": 0}).update(json.load(file))
-    return [dict(about, run=run) for run, about in sorted(runs.items())]
+    return [dict(about, run=run) for run, about in sorted(runs.items()) if run.isalnum()]
 
 
 def end(run: str) -> list[str]:
@@ -337,7 +490,7 @@ def end(run: str) -> list[str]:
             problems.append("these processes survived SIGKILL: " + ", ".join(map(str, alive)))
             break
         time.sleep(0.02)
-    return problems + end_unit(run) + unmount(run) + remove_rules(run)
+    return problems + end_unit(run) + unmount(run) + remove_rules(run) + give_back(run)
 
 
 def end_unit(run: str) -> list[str]:
@@ -409,15 +562,17 @@ def remove_rules(run: str) -> list[str]:
     return problems
 
 
-def call(tool: str, *arguments: str) -> bool:
-    path = find(tool)
-    if path is None:
-        return False
+def call(tool: str, *arguments: str, budget_s: float = TOOL_BUDGET_S) -> bool:
+    return output_of(tool, *arguments, budget_s=budget_s) is not None
+
+
+def output_of(tool: str, *arguments: str, budget_s: float = TOOL_BUDGET_S) -> str | None:
+    """Return what a command prints, or None if it fails."""
     try:
-        done = subprocess.run([path, *arguments], capture_output=True, timeout=TOOL_BUDGET_S, check=False)
-    except (OSError, subprocess.TimeoutExpired):
-        return False
-    return done.returncode == 0
+        done = subprocess.run([find(tool) or tool, *arguments], capture_output=True, timeout=budget_s, check=True)
+    except (OSError, subprocess.SubprocessError):
+        return None
+    return done.stdout.decode(errors="replace")
 
 
 def pack(folder: str) -> None:
@@ -433,36 +588,32 @@ def pack(folder: str) -> None:
 
 
 def clear(run: str, folder: str) -> list[str]:
-    own = os.path.join(folder, run)
-    if os.path.isdir(own):
+    owned = [os.path.join(parent, run) for parent in (SHARED, folder)]
+    for own in owned:
         shutil.rmtree(own, ignore_errors=True)
-    with contextlib.suppress(OSError):
-        os.rmdir(folder)
-    return [own + " could not be removed"] if os.path.exists(own) else []
+        with contextlib.suppress(OSError):
+            os.rmdir(os.path.dirname(own))
+    return [own + " could not be removed" for own in owned if os.path.exists(own)]
 
 
 def main() -> None:
     command, *arguments = sys.argv[1:]
-    if command == "look":
-        print(json.dumps(look(int(arguments[0]), arguments[1] != "no")))
-    elif command == "lay-out":
-        lay_out(*arguments)
-    elif command == "turn":
-        turn(int(arguments[0]))
-    elif command == "program":
-        print(json.dumps(program(arguments[0], arguments[1:])))
-    elif command == "has":
-        print(json.dumps(has(arguments[0], json.load(sys.stdin.buffer))))
-    elif command == "list":
-        print(json.dumps(list_runs(*arguments)))
-    elif command == "end":
-        print(json.dumps(end(*arguments)))
-    elif command == "pack":
-        pack(*arguments)
-    elif command == "clear":
-        print(json.dumps(clear(*arguments)))
+    silent: dict[str, Callable[..., None]] = {"lay-out": lay_out, "turn": turn, "pack": pack}
+    answering: dict[str, Callable[..., object]] = {
+        "look": lambda port, sudo: look(int(port), sudo != "no"),
+        "borrow": borrow,
+        "share": share,
+        "program": lambda name, *options: program(name, list(options)),
+        "files": release_digest,
+        "compare": lambda name, *patterns: compare(name, json.load(sys.stdin.buffer), list(patterns)),
+        "list": list_runs,
+        "end": end,
+        "clear": clear,
+    }
+    if command in silent:
+        silent[command](*arguments)
     else:
-        sys.exit("no command " + command)
+        print(json.dumps(answering[command](*arguments)))
 
 
 if __name__ == "__main__":

@@ -178,7 +178,11 @@ class LocalPlace(LinkDelegation):
                 ports={port: network.port(node, port) for port in ports},
             )
             process = NodeProcess(
-                node, NodeLog(home / "node.log"), wall=self._faketime(home / "wall"), start=partial(network.start, node)
+                node,
+                NodeLog(home / "node.log"),
+                serves=main.listen,
+                wall=self._faketime(home / "wall"),
+                start=partial(network.start, node),
             )
             self._nodes[node] = _Node(view, process)
         await all_of(mount.start(self._folder) for mount in self._mounts.values())
@@ -202,11 +206,13 @@ class LocalPlace(LinkDelegation):
 
     async def kill_node(self, node: str) -> None:
         await self._node(node).process.kill()
+        await self._node(node).process.confirm_ended()
         if node in self._mounts:
             await self._mounts[node].lose()
 
     async def stop_node(self, node: str) -> None:
         await self._node(node).process.stop()
+        await self._node(node).process.confirm_ended()
 
     async def pause_node(self, node: str) -> None:
         await self._node(node).process.pause()
@@ -215,7 +221,7 @@ class LocalPlace(LinkDelegation):
         await self._node(node).process.resume()
 
     async def state(self, node: str) -> ProcessState:
-        return self._node(node).process.state()
+        return await self._node(node).process.server_state()
 
     async def starve_node(self, node: str, limits: Limits) -> None:
         await self._node(node).process.starve(limits)
@@ -304,7 +310,7 @@ class LocalPlace(LinkDelegation):
         try:
             for node in self._mounts:
                 self._controls.break_disk(node, None, 0)  # a process blocked on its disk cannot exit
-            await all_of(self.stop_node(node) for node in self._nodes)
+            await all_of(entry.process.stop() for entry in self._nodes.values())
         finally:
             # Reached with nodes alive only when the above was cancelled or failed.
             for entry in self._nodes.values():

@@ -131,11 +131,12 @@ class NodeStatus(msgspec.Struct, frozen=True):
     clock readings at the time of the reply, and `members` is the node's view of the membership.
     """
 
-    id: str
-    incarnation: int
-    term: int
-    leads: bool
-    leader: str | None
+    id: str = ""
+    incarnation: int = 0
+    #: It must grow with each election. Leave it out if the server does not report one.
+    term: int = 0
+    leads: bool = False
+    leader: str | None = None
     counters: Mapping[str, int] = msgspec.field(default_factory=dict)
     lease_ns: int | None = None
     wall_ns: int | None = None

@@ -9,7 +9,7 @@ these may stall a run or be attributed to the service. After `Contract.enforce`,
 - A call that blocks the event loop is interrupted by `fencepost.runs.event_loop_stalls`, which identifies it with
   `calling`.
 
-`breaches` reports all of them.
+`breaches` reports all of them. A leader whose status has no term gets a counted one.
 """
 
 from __future__ import annotations
@@ -19,9 +19,12 @@ from collections.abc import Awaitable, Callable, Mapping
 from types import FrameType
 from typing import Any, TypeVar
 
+import msgspec
+
 from cluster.concurrency import DeadlineError, within
 from cluster.errors import PlaceError
-from cluster.systems.base import NodeUnreachable, Outcome, System
+from cluster.systems.base import Address, NodeStatus, NodeUnreachable, Outcome, System
+from cluster.systems.counted_terms import TermCounter
 
 T = TypeVar("T")
 
@@ -61,6 +64,8 @@ class Contract:
         """Wrap the system's methods in place with timeouts and exception checks."""
         calls = {name: self._limited(name, getattr(system, name)) for name in _UNANSWERED if hasattr(system, name)}
         calls |= {name: self._named(name, getattr(system, name)) for name in _SYNCHRONOUS}
+        if "status" in calls:
+            calls["status"] = _with_terms(calls["status"])
         theirs = type(system)
         members = {"__slots__": (), "__module__": theirs.__module__, "__qualname__": theirs.__qualname__}
         # Swapping in a subclass keeps the object's identity and isinstance checks, and no caller can bypass the limits.
@@ -109,6 +114,23 @@ class Contract:
                 raise ContractError(words) from problem
 
         return call
+
+
+def _with_terms(status: Callable[..., Awaitable[NodeStatus]]) -> Callable[..., Awaitable[NodeStatus]]:
+    terms = TermCounter(first=0)  # a service that does report terms may begin with 0, and must keep that
+
+    async def call(address: Address, timeout: float) -> NodeStatus:
+        try:
+            found = await status(address, timeout)
+        except NodeUnreachable:
+            terms.silent(str(address))
+            raise
+        if found.term:
+            return found
+        term = terms.answered(str(address), leads=found.leads)
+        return msgspec.structs.replace(found, term=term, term_is_counted=True)
+
+    return call
 
 
 async def call_third_party(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **named: Any) -> T:  # noqa: ARG001

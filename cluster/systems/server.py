@@ -17,7 +17,7 @@ import re
 import shutil
 import ssl
 import subprocess
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import replace
 from typing import Literal, NamedTuple
@@ -65,6 +65,13 @@ class Server:
     options: Sequence[str] = ()
     #: The names of additional ports, with Feature.PORTS.
     ports: Sequence[str] = ()
+    #: On hosts: the service that systemd starts in place of `launch`, or else the user who runs `launch`.
+    systemd_unit: str | None = None
+    run_as: str | None = None
+    #: On hosts: the ports that the server's own configuration fixes, by name. Clients use "main".
+    port_numbers: Mapping[str, int] = {}
+    #: On hosts: the files, directories and glob patterns that make up a release, besides `program`.
+    release_files: Sequence[str] = ()
     #: For a sharded system: each initial primary and its replica, with the default number of nodes.
     shards: Sequence[tuple[str, str]] = ()
     #: The arguments that make `program` print its version; empty if it cannot.
@@ -127,6 +134,8 @@ class Server:
             raise PlaceError(f"links between nodes of {self.name} can be shaped only with place local or docker")
 
     def launch(self, node: NodeView) -> Launch:
+        if self.systemd_unit:
+            raise PlaceError(f"{self.name} is a systemd unit, which runs only on hosts: add --hosts FILE")
         raise NotImplementedError(f"{type(self).__name__} must define launch(), which says how to start a node")
 
     def command(self, *arguments: object) -> Launch:
@@ -230,7 +239,7 @@ class Server:
     async def status(self, address: Address, timeout: float) -> NodeStatus:
         """Report only that the node answers. Override this to report leadership or roles."""
         await self.send_probe(address, timeout, self.hello, until=b"")
-        return NodeStatus("", 0, term=0, leads=False, leader=None)
+        return NodeStatus()
 
     async def connect(self, address: Address, timeout: float) -> LockClient:
         raise NodeUnreachable(f"{self.name} has no lock of its own: the scenario must name a library")

@@ -134,7 +134,7 @@ def build(
             if not (folder / _DONE).exists():
                 listed_remote = (package for package in remote if package in packages)
                 names = ", ".join([*(one.subject.release for one in local.values()), *listed_remote]) or "no packages"
-                say(f"installing {names} into {folder}")
+                say(f"installing {names} into {folder}" if packages else f"creating a Python environment in {folder}")
                 failure = f"{names} could not be installed on Python {interpreter.version}"
                 # uv's cache goes by names and timestamps.
                 options = ["--no-cache"] if contents or resolution.linked_files() else []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,8 @@ logger = logging.getLogger(__name__)
 #: Returns the address at which a client, given by its number, reaches a node.
 Route = Callable[[int, str], Address]
 
+_KEYED_CALLS = ("acquire", "acquire_shared", "release", "renew", "lost", "inspect")
+
 
 class ClientProvider:
     """Opens clients in this process, through the system's module."""
@@ -40,6 +43,8 @@ class ClientProvider:
     #: The targets of faults that need a process: pause, kill and clock.
     processes: LibraryClients | None = None
     monitor_interval_s = INTERVAL_S
+    #: See `SupportsKeyPrefix`.
+    key_prefix = ""
 
     def __init__(self, scenario: Scenario, system: System, route: Route) -> None:
         self._scenario, self._system, self._route = scenario, system, route
@@ -68,7 +73,14 @@ class ClientProvider:
         """
 
     async def connect(self, node: str, thread: int) -> LockClient:
-        return await self._system.connect(self._route(thread, node), self._timeout_s)
+        client = await self._system.connect(self._route(thread, node), self._timeout_s)
+        for call in _KEYED_CALLS if self.key_prefix else ():
+            if hasattr(client, call):
+                setattr(client, call, partial(self._prefixed, getattr(client, call)))
+        return client
+
+    def _prefixed(self, call: Callable[..., object], key: str, *arguments: object, **named: object) -> object:
+        return call(self.key_prefix + key.removeprefix(self.key_prefix), *arguments, **named)  # calls may be nested
 
     async def watch_cpu(self, starved: Callable[[float], None]) -> None:
         """Call `starved` with the length in seconds of each period in which client processes waited for a CPU."""
@@ -124,6 +136,7 @@ class LibraryProvider(ClientProvider):
         self.probers = one_for_each_node() if self._needs_probers() else {}
         self.witnesses = one_for_each_node() if assembly.is_needed(self._scenario) else {}
         self.flooders = one_for_each_node() if floods.is_needed(self._scenario) else {}
+        self.processes.key_prefix = self.key_prefix
         self.processes.standby = {*self.witnesses.values(), *self.flooders.values()}
         self.processes.threaded = set(self.flooders.values())
         for thread in threads:

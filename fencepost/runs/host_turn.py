@@ -6,8 +6,9 @@ import contextlib
 from collections.abc import Callable
 from dataclasses import replace
 
-from cluster import systems
-from cluster.places.base import SHAPING
+from cluster import registry, systems
+from cluster.places.base import SHAPING, Capability
+from cluster.places.ssh.hosted_service import HostedService
 from fencepost.scenario import Scenario, hosts_file
 
 NO_PROXY = "its nodes exchange their addresses, so no proxy can stand between hosts"
@@ -20,9 +21,14 @@ def with_limits(scenario: Scenario) -> Scenario:
     from cluster.places.ssh import preflight  # paramiko is slow to import
 
     reasons = preflight.unavailable(hosts_file.for_scenario(scenario)[: scenario.nodes])
-    if getattr(systems.create(scenario.system), "tells_addresses", False):
-        reasons |= dict.fromkeys(SHAPING, NO_PROXY)
-    return replace(scenario, unavailable=reasons)
+    return replace(scenario, unavailable=reasons | on_any_hosts(scenario))
+
+
+def on_any_hosts(scenario: Scenario) -> dict[Capability, str]:
+    """Return the capabilities that the scenario's system lacks however its hosts are set up, each with the reason."""
+    system = systems.create(scenario.system)
+    unshaped = dict.fromkeys(SHAPING if getattr(system, "tells_addresses", False) else (), NO_PROXY)
+    return unshaped | HostedService.of(system).ruled_out()
 
 
 def taken(scenario: Scenario, say: Callable[[str], object]) -> contextlib.AbstractContextManager[None]:
@@ -31,6 +37,10 @@ def taken(scenario: Scenario, say: Callable[[str], object]) -> contextlib.Abstra
         return contextlib.nullcontext()
     from cluster.places.ssh import turns  # paramiko is slow to import
 
+    if unit := HostedService.of(systems.create(scenario.system)).systemd_unit:
+        say(f"{unit} will be stopped and started on each host, and then left as it was; its data is kept")
+    if scenario.nodes > 1 and registry.is_own(scenario.system):
+        say("partitions cut only the ports on which the service listens, and those in its `port_numbers`")
     return turns.taken(hosts_file.for_scenario(scenario)[: scenario.nodes], say)
 
 

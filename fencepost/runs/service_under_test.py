@@ -21,6 +21,7 @@ from cluster.places.base import (
     KnowsVersion,
     Place,
     SupportsDiscovery,
+    SupportsKeyPrefix,
     SupportsLeaderProbe,
     SupportsNotices,
     SupportsPowerCuts,
@@ -180,6 +181,8 @@ class Service:
         if self._scenario.system == "files" and self.clients.processes is not None:
             recorders = self.wiretap.file_recorders(self._scenario)
             self.clients.processes.use_files(recorders, host_names=self._scenario.workload.host_names)
+        if isinstance(self.place, SupportsKeyPrefix):
+            self.clients.key_prefix = self.place.key_prefix
         await self.clients.start(self._hosts(), directory)
         await self._await_grants()
 

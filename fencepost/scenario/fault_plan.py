@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from cluster import places, systems
 from cluster.container_spec import ADD_MEMBER, REMOVE_MEMBER, TRANSFER
 from cluster.places.base import DISK_FAULTS, Capability, lacking, usable
+from cluster.places.ssh.hosted_service import HostedService
 from cluster.systems.base import MAIN_PORT, Feature, data_files, other_ports
 from cluster.systems.base import roles as system_roles
 from cluster.systems.server import reports_leader
@@ -36,6 +37,8 @@ def capabilities(scenario: Scenario) -> frozenset[Capability]:
     """Return the fault capabilities of the scenario's place with its system. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
     able = usable(places.capabilities(scenario.place, scenario.deployment), system).difference(scenario.unavailable)
+    if scenario.on_hosts and not scenario.unavailable:  # a test has listed these there, to report them
+        able = able.difference(HostedService.of(system).ruled_out())
     return able | harness_capabilities(scenario.place, library=scenario.library is not None)
 
 
@@ -64,6 +67,9 @@ def lacking_features(scenario: Scenario) -> Lacking:
     else:
         only = Unavailable("which needs your own containers", "`compose` or `image` (`fencepost docs compose`)")
         found |= dict.fromkeys({Capability.RUN_COMMANDS, Capability.REPLACE_IMAGES} - offered, only)
+    if scenario.on_hosts:
+        for able, reason in HostedService.of(system).ruled_out().items():
+            found[able] = Unavailable(f"but {reason}", "another fault")
     if scenario.place in ("local", "docker") and Capability.CUT_POWER not in offered:
         from cluster.places import fuse_mount  # it needs Linux
 

@@ -12,16 +12,18 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from cluster import places
-from cluster.places.agents.packet_filter import NODE_PORT
-from cluster.places.ssh.host_config import FOLDER, SSH_PORT, Host, known_hosts
+from cluster import places, systems
+from cluster.address import MAIN_PORT
+from cluster.errors import PlaceError
+from cluster.places.ssh.host_config import Host
+from cluster.places.ssh.hosted_service import HostedService
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import replay_code_lookup
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, Problem, ScenarioError, open_yaml
 
 #: Fields that can be set for all hosts and overridden for one.
-COMMON_FIELDS = ("port", "user", "key", "sudo", "systemd", "node_port", "python", "folder", "known_hosts")
+COMMON_FIELDS = ("port", "user", "key", "sudo", "systemd", "node_port", "python", "folder", "known_hosts", "ssh_config")
 HOST_FIELDS = ("address", "node_address", *COMMON_FIELDS)
 FIELDS = ("hosts", *COMMON_FIELDS)
 
@@ -40,7 +42,8 @@ def for_scenario(scenario: Scenario) -> Sequence[Host]:
     """Return the scenario's hosts, or () if its place needs none. Raises ScenarioError."""
     if scenario.hosts is None or not places.needs_hosts(scenario.place):
         return ()
-    return load(Path(scenario.hosts))
+    fixed = HostedService.of(systems.create(scenario.system)).port_numbers
+    return tuple(replace(host, node_port=fixed.get(MAIN_PORT, host.node_port)) for host in load(Path(scenario.hosts)))
 
 
 def relocated(scenario: Scenario, run: RunFolder) -> Scenario:
@@ -97,35 +100,41 @@ def _host(item: Item, folder: Path, common: dict[str, Any]) -> Host:
         fields = item.fields(HOST_FIELDS)
         address = fields.need("address", _address, "", _AN_ADDRESS)
     own = common if fields is None else _common(fields, folder, common)
+    own = {"address": address, "user": getpass.getuser(), **_configured(own.get("ssh_config"), address), **own}
     if fields is not None and "node_address" in fields:
         inner = fields.get("node_address", _ip, "")
     else:
-        inner = _resolved(address) if address else ""
-    return Host(address, node_address=inner, **own)
+        inner = _resolved(own["address"]) if address else ""
+    return Host(node_address=inner, **own)
+
+
+def _configured(path: Path | None, alias: str) -> dict[str, Any]:
+    if path is None:
+        return {}
+    from cluster.places.ssh import openssh_config  # paramiko is slow to import
+
+    try:
+        return openssh_config.settings(path, alias)
+    except PlaceError as problem:
+        raise InvalidValueError(str(problem), "an `ssh_config` that `ssh -F` accepts") from None
 
 
 def _common(fields: Fields, folder: Path, before: dict[str, Any]) -> dict[str, Any]:
     """Read the settings that a host may inherit, such as its port and user, taking omitted ones from `before`."""
-    port = _integer(*_PORTS)
-
-    def value(name: str, parse: Callable[[Item], Any], default: Any) -> Any:
-        return fields.get(name, parse, before.get(name, default))
-
-    return {
-        "port": value("port", port, SSH_PORT),
-        "user": value("user", _user, getpass.getuser()),
-        "key": value("key", lambda item: _file(item, folder), None),
-        "sudo": value("sudo", lambda item: item.boolean(), None),
-        "systemd": value("systemd", lambda item: item.boolean(), None),
-        "node_port": value("node_port", port, NODE_PORT),
-        "python": value("python", _text("a command, such as python3.11"), "python3"),
-        "folder": value("folder", _text("a directory path without spaces or colons", ":"), FOLDER),
-        "known_hosts": value("known_hosts", lambda item: _path(item, folder), known_hosts()),
+    parsers: dict[str, Callable[[Item], Any]] = {
+        "port": lambda item: item.integer(*_PORTS),
+        "user": _user,
+        "key": lambda item: _file(item, folder, "the path of a private key"),
+        "sudo": Item.boolean,
+        "systemd": Item.boolean,
+        "node_port": lambda item: item.integer(*_PORTS),
+        "python": _text("a command, such as python3.11"),
+        "folder": _text("a directory path without spaces or colons", ":"),
+        "known_hosts": lambda item: _path(item, folder),
+        "ssh_config": lambda item: _file(item, folder, "the path of an OpenSSH configuration"),
     }
-
-
-def _integer(low: int, high: int) -> Callable[[Item], int]:
-    return lambda item: item.integer(low, high)
+    given = {name: fields.get(name, parse, None) for name, parse in parsers.items()}
+    return before | {name: value for name, value in given.items() if value is not None}
 
 
 def _text(remedy: str, unfit: str = "") -> Callable[[Item], str]:
@@ -183,8 +192,8 @@ def _path(item: Item, folder: Path) -> Path:
     return Path(os.path.abspath(folder / os.path.expanduser(text)))
 
 
-def _file(item: Item, folder: Path) -> Path:
+def _file(item: Item, folder: Path, remedy: str) -> Path:
     path = _path(item, folder)
     if not path.is_file():
-        raise InvalidValueError(f"{str(path)!r}, which is not a file", "the path of a private key")
+        raise InvalidValueError(f"{str(path)!r}, which is not a file", remedy)
     return path

@@ -192,11 +192,14 @@ class Agents:
         """Update the addresses that the named agent blocks to match the current cuts."""
         agent = self._agents[name]
         async with agent.lock:
-            blocked = self._cuts.blocked_at(name)
+            blocked = self._blocked_at(name)
             if blocked == agent.blocked and not (renew and blocked):
                 return
             await self._ask(name, {"do": "block", "seconds": CUT_LASTS_S, **blocked.plain()})
             agent.blocked = blocked
+
+    def _blocked_at(self, name: str) -> Blocked:
+        return self._cuts.blocked_at(name)
 
     def probe_address(self, link: Link, port: str = MAIN_PORT) -> AbstractAsyncContextManager[Address]:
         """Open a local relay that connects from the source's network to a port of the target. Raises PlaceError."""

@@ -20,6 +20,7 @@ Rules.
    dropped data segment with "host unreachable", at which the sender undoes its last doubling (RFC 6069). The connection
    stays open, and resumes within 0.2 s of the healing. New connections still hang, and only SO_ERROR shows the answer.
    This needs nft, IPv4, and a network namespace with PROMPT_SYSCTLS. Anywhere else the cut is an ordinary one.
+8. On a host that has other services, only packets from or to the service's ports are dropped (`Blocked.only_ports`).
 
 Limits. Under a one-way cut, B's new connection to a dead A hangs instead of being refused, because A's RST is dropped.
 With iptables, a packet with 1 to 3 bytes of data passes a one-way cut, because u32 reads four bytes at a time.
@@ -30,6 +31,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields
+from itertools import product
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
 #: Probe source ports, above Linux's default ephemeral range (32768-60999).
@@ -71,6 +73,7 @@ class Blocked:
     is dropped in both directions. `thinned` holds (address, loss rate out of `WHOLE`) for independent random loss.
     `backends` have no filter either. All their packets are dropped except those to the node's port, so the node loses
     its database while a load balancer still reaches it. `prompt` has the other ends of the host's prompt cuts.
+    With `only_ports`, all of this applies only to TCP and UDP packets from or to one of them.
     """
 
     lost: frozenset[str] = field(default_factory=frozenset)
@@ -81,6 +84,7 @@ class Blocked:
     thinned: frozenset[tuple[str, int]] = field(default_factory=frozenset)
     backends: frozenset[str] = field(default_factory=frozenset)
     prompt: frozenset[str] = field(default_factory=frozenset)
+    only_ports: frozenset[int] = field(default_factory=frozenset)
 
     def __bool__(self) -> bool:
         return any(asdict(self).values())
@@ -95,12 +99,12 @@ class Blocked:
         return Blocked(**{name.name: parts.get(name.name, frozenset()) for name in fields(Blocked)})
 
 
-def _listed(who: str | tuple[str, int]) -> str | list[str | int]:
-    return who if isinstance(who, str) else list(who)
+def _listed(who: object) -> Any:
+    return list(who) if isinstance(who, tuple) else who
 
 
-def _unlisted(who: str | Sequence[Any]) -> Any:
-    return who if isinstance(who, str) else tuple(who)
+def _unlisted(who: object) -> Any:
+    return tuple(who) if isinstance(who, list) else who
 
 
 class Step(NamedTuple):
@@ -170,9 +174,11 @@ class Nft:
         return steps
 
     def replace(self, blocked: Blocked, seconds: float | None) -> Sequence[Step]:
-        lines = list(self._loss_rules(blocked.thinned))
+        lines = [*self._loss_rules(blocked.thinned), *self._sparing_rules(blocked.only_ports)]
         lasts = "" if seconds is None else f" timeout {round(seconds * 1000)}ms"
-        for kind, who in {**asdict(blocked), "thinned": {address for address, _ in blocked.thinned}}.items():
+        sets = {**asdict(blocked), "thinned": {address for address, _ in blocked.thinned}}
+        del sets["only_ports"]
+        for kind, who in sets.items():
             by_family = _by_family(one if isinstance(one, str) else f"{one[0]} . {one[1]}" for one in who)
             for family, members in zip(("4", "6"), by_family, strict=True):
                 name = f"inet {self._table} {kind}{family}"
@@ -181,6 +187,15 @@ class Nft:
                     elements = ", ".join(f"{member}{lasts}" for member in members)
                     lines.append(f"add element {name} {{ {elements} }}")
         return [Step(("nft", "-f", "-"), "\n".join(lines) + "\n")]
+
+    def _sparing_rules(self, ports: frozenset[int]) -> Iterator[str]:
+        """Yield the nft rules of rule 8. Their `accept` ends only this table, so the host's firewall still applies."""
+        chain = f"inet {self._table} spare"
+        yield f"flush chain {chain}"
+        if listed := ", ".join(map(str, sorted(ports))):
+            for end in ("sport", "dport"):
+                yield f"add rule {chain} meta l4proto {{ tcp, udp }} th {end} {{ {listed} }} return"
+            yield f"add rule {chain} accept"
 
     def _loss_rules(self, thinned: Iterable[tuple[str, int]]) -> Iterator[str]:
         """Yield the nft rules that drop packets at random.
@@ -261,6 +276,8 @@ table inet {name} {{
     tcp dport {node_port} return
     meta l4proto {{ tcp, udp }} drop
   }}
+  chain spare {{
+  }}
   chain thin {{
   }}
   chain mute {{
@@ -283,6 +300,7 @@ table inet {name} {{
   chain input {{
     type filter hook input priority -300; policy accept;
     tcp dport {probes} accept
+    jump spare
     ip saddr @lost4 drop
     ip6 saddr @lost6 drop
     ip saddr @mute4 jump mute
@@ -406,8 +424,8 @@ class _Chains:
             f"-A {self._mute} -p tcp --tcp-flags RST RST -j DROP",
             f'-A {self._mute} -p tcp -m u32 --u32 "{payload}" -j DROP',
             f"-A {self._input} -p tcp --dport {self._probes} -j RETURN",
-            *(f"-A {self._input} -s {address} -j DROP" for address in lost),
-            *(f"-A {self._input} -s {address} -j {self._mute}" for address in mute),
+            *(f"-A {self._input} {packets} -j DROP" for packets in _from(lost, blocked.only_ports, family)),
+            *(f"-A {self._input} {packets} -j {self._mute}" for packets in _from(mute, blocked.only_ports, family)),
             *(f"-A {self._input} -s {address} -p tcp --dport {self._node_port} -j DROP" for address in away),
             *(f"-A {self._away} -d {address} -p tcp --sport {self._node_port} -j DROP" for address in away),
             *(f"-A {self._input} -s {address} -p tcp ! --dport {self._node_port} -j DROP" for address in backends),
@@ -417,6 +435,13 @@ class _Chains:
             "COMMIT",
         ]
         return "\n".join(lines) + "\n"
+
+
+def _from(addresses: Iterable[str], only_ports: frozenset[int], family: int) -> Iterable[str]:
+    """Return the iptables matches for packets from these addresses, by rule 8."""
+    if only_ports:
+        return _of_ports(product(addresses, only_ports), family)
+    return (f"-s {address}" for address in addresses)
 
 
 def _of_ports(ports: Iterable[tuple[str, int]], family: int) -> Iterator[str]:

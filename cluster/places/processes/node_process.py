@@ -1,6 +1,7 @@
 """Controls a node's process on this machine: its life cycle, resource limits and wall clock.
 
-The process leads its own process group, which receives all signals.
+The process leads its own process group, which receives all signals. A command such as `systemctl start` or `su` puts
+the server out of their reach, so a fault counts only if the node's port shows that it has hit the server.
 """
 
 from __future__ import annotations
@@ -17,9 +18,11 @@ from typing import Any
 
 import psutil
 
+from cluster.address import Address
 from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset, ClockSetting, Limits, Process, ProcessState, Usage
+from cluster.places.processes import listeners
 from cluster.places.processes.cpu_quota import CpuQuota, cpu_time_ns
 from cluster.places.processes.faketime import FaketimeClock
 from cluster.places.processes.node_log import NodeLog
@@ -32,6 +35,11 @@ STOP_BUDGET_S = 3.0
 SIGNAL_BUDGET_S = 5.0
 #: The kernel shows a stop in /proc a moment after the signal was sent.
 STATE_POLL_S = 0.002
+#: The port is on this machine, so only a packet filter makes a connection take this long.
+CONNECT_BUDGET_S = 0.3
+PORT_POLL_S = 0.05
+
+_REMEDY = "`launch` must run the server itself in the foreground; on hosts, set `systemd_unit` or `run_as`"
 
 
 class NodeProcess:
@@ -39,7 +47,7 @@ class NodeProcess:
 
     If `wall` is given, the wall clock is skewed with libfaketime instead of by patching the vDSO. `start` is the
     function that spawns the process; it receives `options`, such as user, group and working directory. Methods that
-    change the process's state are idempotent and raise PlaceError.
+    change the process's state are idempotent and raise PlaceError. `serves` is where the node's server listens.
     """
 
     def __init__(
@@ -48,18 +56,22 @@ class NodeProcess:
         log: NodeLog,
         *,
         wall: FaketimeClock | None = None,
+        serves: Address | None = None,
         start: Callable[..., Awaitable[Process]] = asyncio.create_subprocess_exec,
         **options: Any,
     ) -> None:
         self.log = log
         self._node = node
+        self._serves = serves
+        self._escaped: str | None = None
+        self._gone: Process | None = None  # the latest process whose port was seen to close with it
         self._faketime = wall
         self._start = start
         self._options = options
         self._process: Process | None = None
         self._identity: psutil.Process | None = None
         self._terminating = False  # signalled to exit, but possibly still alive
-        self._wall: TreeClock | None = None  # set once the current process's clock is shifted
+        self._shifted = False  # whether the current process's wall clock was changed
         self._detached: list[psutil.Process] = []  # paused descendants that have left the process group
         self._paused = False
         self._halted = False  # stopped by its CPU quota
@@ -78,6 +90,49 @@ class NodeProcess:
         """The pid until the event loop has seen the process exit. Unlike `state`, this reads nothing from /proc."""
         return None if self._process is None or self._process.returncode is not None else self._process.pid
 
+    def members(self) -> list[int]:
+        """Return the IDs of the node's processes, the main one first."""
+        return [] if self.live_pid is None else [self.live_pid, *descendants(self.live_pid)]
+
+    def _server_pid(self) -> int:
+        assert self._process is not None
+        return self._process.pid
+
+    async def server_state(self) -> ProcessState:
+        """Return `state`, unless the server has outlived the node's process. It then runs, and no fault reaches it."""
+        deadline = time.monotonic() + STOP_BUDGET_S  # a script may exit before the server that it has started
+        while self._escaped is None and await self._serves_while_dead():
+            if time.monotonic() > deadline:
+                ended = f"the command of {self._node} {self._describe_state()}"
+                self._escaped = f"{ended}, but its server still accepts connections at {self._serves}. {_REMEDY}"
+            await asyncio.sleep(PORT_POLL_S)
+        return ProcessState.RUNNING if self._escaped else self.state()
+
+    async def _serves_while_dead(self) -> bool:
+        if self._serves is None or self._process is self._gone or self.state() is not ProcessState.DEAD:
+            return False
+        ended = self._process
+        if await listeners.accepts(self._serves, CONNECT_BUDGET_S):
+            return True
+        self._gone = ended
+        return False
+
+    async def confirm_ended(self) -> None:
+        """Raise PlaceError if the server has survived `kill` or `stop`."""
+        await self.server_state()
+        self._require_server()
+
+    def _require_server(self) -> None:
+        """Raise PlaceError if another process than the node's has its port."""
+        if self._escaped:
+            raise PlaceError(self._escaped)
+        if self._serves is None or self.live_pid is None:
+            return
+        listening, port = listeners.sockets(self.live_pid), self._serves.port
+        with contextlib.suppress(PermissionError):  # one of the node's processes has changed its user
+            if port in listening.values() and port not in listeners.ports_of(self.members(), listening):
+                raise PlaceError(f"no process of {self._node} has port {port}. {_REMEDY}")
+
     async def start(
         self,
         launch: Callable[[], Launch],
@@ -92,7 +147,7 @@ class NodeProcess:
             if self._terminating:
                 # A stop was interrupted. Finish it, so that a dying process is not mistaken for a running one.
                 await self._kill()
-            if self.state() is not ProcessState.DEAD:
+            if self.state() is not ProcessState.DEAD or self._escaped:
                 return
             command = launch()
             preload: Mapping[str, str] = {}
@@ -101,7 +156,7 @@ class NodeProcess:
                 preload = self._faketime.environment
             self.log.begin()
             with self.log.open() as log:
-                self._terminating, self._wall, self._paused, self._halted = False, None, False, False
+                self._terminating = self._shifted = self._paused = self._halted = False
                 self._limits, self._address_space = replace(self._limits, memory=None), None
                 try:
                     await uncancellable(
@@ -150,6 +205,7 @@ class NodeProcess:
             if self.state() is ProcessState.DEAD:
                 raise PlaceError(f"cannot pause a node that is not running: {await self.account()}")
             self._pause_detached()
+            self._require_server()
 
     def _pause_detached(self) -> None:
         """Pause the descendants outside the node's process group.
@@ -187,14 +243,17 @@ class NodeProcess:
         if status in (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD) or not self._identity.is_running():
             return ProcessState.DEAD
         # A process throttled by its quota counts as running.
-        stopped = status == psutil.STATUS_STOPPED and not (self._halted and not self._paused)
+        stopped = self._is_stopped(status) and not (self._halted and not self._paused)
         return ProcessState.PAUSED if stopped else ProcessState.RUNNING
+
+    def _is_stopped(self, status: str) -> bool:
+        return status == psutil.STATUS_STOPPED
 
     async def account(self) -> str:
         if self.state() is ProcessState.DEAD:
             # The kernel shows the exit slightly before we receive the exit code.
             await self.ended(SIGNAL_BUDGET_S)
-        return f"{self._node} {self._describe_state()}; {self.log.tail()}"
+        return self._escaped or f"{self._node} {self._describe_state()}; {self.log.tail()}"
 
     async def ended(self, budget_s: float | None) -> bool:
         """Wait up to `budget_s` for the process to exit. Return whether it did."""
@@ -220,13 +279,13 @@ class NodeProcess:
 
     async def skew_wall_clock(self, setting: ClockSetting) -> None:
         async with self._lock:
-            if self._process is None or self.state() is ProcessState.DEAD:
-                raise PlaceError(f"cannot access the clock of {self._node}: it is not running")
+            self._require_server()
+            clock = self._clock()
             if self._faketime is not None:
                 self._faketime.shift(setting.step_ns, setting.rate)
                 return
-            self._wall = self._wall or TreeClock(self._process.pid)
-            await patching(partial(self._wall.shift, setting.step_ns, setting.rate))
+            self._shifted = True
+            await patching(partial(clock.shift, setting.step_ns, setting.rate))
 
     async def wall_clock_offset(self) -> ClockOffset | None:
         """Return the wall-clock offset that is in effect in the node's processes.
@@ -234,22 +293,28 @@ class NodeProcess:
         Return None if libfaketime skews the clock: a program may bypass it, so the offset cannot be verified.
         """
         async with self._lock:
-            if self._process is None or self.state() is ProcessState.DEAD:
-                raise PlaceError(f"cannot access the clock of {self._node}: it is not running")
-            return None if self._faketime is not None else await patching(TreeClock(self._process.pid).offset)
+            clock = self._clock()
+            return None if self._faketime is not None else await patching(clock.offset)
+
+    def _clock(self) -> TreeClock:
+        if self.state() is ProcessState.DEAD:
+            raise PlaceError(f"cannot access the clock of {self._node}: it is not running")
+        return TreeClock(self._server_pid(), lambda _: self.members()[1:])
 
     async def restore_wall_clock(self) -> None:
         async with self._lock:
             # A restarted process already has the correct time.
             if self._faketime is not None:
                 self._faketime.restore()
-            if self._wall is not None and self.state() is not ProcessState.DEAD:
-                await patching(self._wall.reset)
+            if self._shifted and self.state() is not ProcessState.DEAD:
+                await patching(self._clock().reset)
 
     async def starve(self, limits: Limits) -> None:
         """Replace the resource limits. Memory is limited through the address space, which may grow only by the
         difference between the limit and the current resident size."""
         async with self._lock:
+            if limits != Limits():
+                self._require_server()
             if self._quota is not None:
                 quota, self._quota = self._quota, None
                 await quota.end()
@@ -268,9 +333,9 @@ class NodeProcess:
         if self._process is None or self.state() is ProcessState.DEAD:
             raise PlaceError(f"cannot read the resource usage of {self._node}: it is not running")
         try:
-            used = cpu_time_ns(self._process.pid)
+            used = cpu_time_ns(self._server_pid())
             before = self._address_space
-            limited = before is not None and psutil.Process(self._process.pid).rlimit(psutil.RLIMIT_AS)[0] != before[0]
+            limited = before is not None and psutil.Process(self._server_pid()).rlimit(psutil.RLIMIT_AS)[0] != before[0]
         except (OSError, psutil.Error) as problem:
             raise PlaceError(f"cannot measure the resource usage of {self._node}: {problem}") from problem
         return Usage(used, replace(self._limits, memory=self._limits.memory if limited else None))
@@ -282,7 +347,7 @@ class NodeProcess:
             if memory is not None:
                 raise PlaceError(f"cannot limit the memory of {self._node}: it is not running")
             return
-        process = psutil.Process(self._process.pid)
+        process = psutil.Process(self._server_pid())
         try:
             if self._address_space is None:
                 self._address_space = process.rlimit(psutil.RLIMIT_AS)
@@ -300,8 +365,8 @@ class NodeProcess:
 
     def _running_pid(self) -> int | None:
         """Return the pid to throttle, or None if the process is dead, paused, or in the middle of a state change."""
-        busy = self._lock.locked() or self._paused or self._process is None or self.state() is ProcessState.DEAD
-        return None if busy or self._process is None else self._process.pid
+        busy = self._lock.locked() or self._paused or self.state() is ProcessState.DEAD
+        return None if busy else self._server_pid()
 
     def _halt(self) -> None:
         self._halted = True
@@ -327,10 +392,14 @@ class NodeProcess:
                 raise PlaceError(f"{self._node} {complaint} within {SIGNAL_BUDGET_S:g}s")
             await asyncio.sleep(STATE_POLL_S)
 
+    def _exit_code(self) -> int | None:
+        assert self._process is not None
+        return self._process.returncode
+
     def _describe_state(self) -> str:
         if self._process is None:
             return "was never started"
-        code = self._process.returncode
+        code = self._exit_code()
         if code is None:
             return f"is {self.state()} (pid {self._process.pid})"
         if code < 0:

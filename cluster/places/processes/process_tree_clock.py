@@ -45,10 +45,11 @@ def descendants(pid: int) -> list[int]:
 
 
 class TreeClock:
-    """Applies one skew to process `pid` and its descendants. Methods block, and raise VdsoError."""
+    """Applies one skew to process `pid` and the `others`, by default its descendants. Methods raise VdsoError."""
 
-    def __init__(self, pid: int) -> None:
+    def __init__(self, pid: int, others: Callable[[int], list[int]] = descendants) -> None:
         self._pid = pid
+        self._others = others
 
     def ping(self) -> None:
         """Do nothing. The answer shows that a helper is ready."""
@@ -64,7 +65,7 @@ class TreeClock:
     def offset(self) -> ClockOffset:
         """Return the wall clock's offset, read from each process's patched vDSO. If they differ, return the largest."""
         skews = [VdsoClock(self._pid, adopt=True).skew]
-        for pid in descendants(self._pid):
+        for pid in self._others(self._pid):
             _unless_exited(pid, lambda clock: skews.append(clock.skew))
         now_ns = time.time_ns()
         return ClockOffset(now_ns, max((skew.offset_ns(now_ns) for skew in skews), key=abs))
@@ -73,7 +74,7 @@ class TreeClock:
         VdsoClock(self._pid, adopt=True).apply(skew)
         done: set[int] = set()
         for _ in range(PASSES):
-            fresh = [pid for pid in descendants(self._pid) if pid not in done]
+            fresh = [pid for pid in self._others(self._pid) if pid not in done]
             if not fresh:
                 return
             for pid in fresh:

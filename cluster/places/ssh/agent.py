@@ -1,15 +1,16 @@
 """The host agent, which extends `cluster.places.agents.network_agent` to run the node as its child process.
 
-Run as `python -m cluster.places.ssh.agent`, as root if the run filters packets or skews wall clocks. It reads one line
+Run as `python -m cluster.places.ssh.agent`, as root unless the host's login lacks that privilege. It reads one line
 of JSON from stdin (see `agent_config`), daemonizes, and prints {"ok": port} or {"error": ...}. It listens only on
 loopback, so callers need both SSH access and the secret.
 
 It accepts these node requests in addition to the base agent's, and answers each with {"ok": ...}:
 
-    {"do": "hold"}, {"do": "release"}    listen on the node's port, to test connectivity before the node starts
+    {"do": "hold"}, {"do": "release"}    listen on the node's ports, to test connectivity before the node starts
     {"do": "reach", "others": {name: [host, port]}}    {"ok": the names that are unreachable from here}
     {"do": "start", "argv": [...], "env": {...}}
-    {"do": "kill"}, "stop", "pause", "resume", "state", "account"
+    {"do": "kill"}, "stop", "confirm-ended", "pause", "resume", "state", "account"
+    {"do": "ports"}    {"ok": the ports on which the service listens}
     {"do": "starve", "cpu": ... | null, "memory": ... | null}    {"do": "usage"}    {"ok": [cpu_ns, cpu, memory]}
     {"do": "turn", "clock": "lease" | "wall", "step_ns": ..., "rate": ...}    {"do": "right", "clock": ...}
     {"do": "offset"}    {"ok": [the true time, the wall clock's offset]}, in ns
@@ -17,7 +18,8 @@ It accepts these node requests in addition to the base agent's, and answers each
     {"do": "log", "offset": ...}    {"ok": [the bytes in base64, the next offset]}
     {"do": "data"}    {"do": "fill", "files": {path: bytes in base64}}
 
-On SIGTERM, or after ORPHANED_AFTER_S without a request, it stops the node and removes its filter rules.
+On SIGTERM, or after ORPHANED_AFTER_S without a request, it stops the node, removes its filter rules, and restores a
+systemd unit.
 """
 
 from __future__ import annotations
@@ -34,6 +36,8 @@ import traceback
 from pathlib import Path
 from typing import Any
 
+import psutil
+
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.places import fuse_mount
@@ -41,13 +45,14 @@ from cluster.places.agents.network_agent import Agent, AgentError, run_steps
 from cluster.places.agents.packet_filter import filters
 from cluster.places.base import LOOPBACK, Clock, ClockSetting, Limits
 from cluster.places.fuse_mount import Mount
-from cluster.places.host_maintenance_script import RUN_VARIABLE
-from cluster.places.processes import data_folder
+from cluster.places.host_maintenance_script import RUN_VARIABLE, give_back
+from cluster.places.processes import data_folder, listeners
 from cluster.places.processes.control_files import CLOCK_NAME, DISK_NAME, ControlFiles
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.places.ssh.agent_config import AgentConfig
-from cluster.systems.base import Launch
+from cluster.places.ssh.unit_process import UnitProcess
+from cluster.systems.base import Address, Launch
 
 #: A live harness sends a request at least once a minute. After this much silence it is presumed to have died without
 #: being cleaned up.
@@ -70,12 +75,16 @@ class HostAgent(Agent):
         super().__init__(config.secret, [one for one in known if one.name in config.filters], range(*config.probes))
         self._config = config
         self._home = Path(config.home)
-        user = pwd.getpwuid(config.user)
+        self._user = user = pwd.getpwnam(config.run_as) if config.run_as else pwd.getpwuid(config.user)
         options: dict[str, Any] = {"cwd": config.home}
         if os.geteuid() == 0:
             groups = os.getgrouplist(user.pw_name, user.pw_gid)
-            options |= {"user": config.user, "group": user.pw_gid, "extra_groups": groups}
-        self._process = NodeProcess(config.node, NodeLog(self._home / LOG_NAME, masked=False), **options)
+            options |= {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": groups}
+        log, serves = NodeLog(self._home / LOG_NAME, masked=False), Address(config.address, config.listen[1])
+        if config.unit:
+            self._process: NodeProcess = UnitProcess(config.node, log, config.unit, serves)
+        else:
+            self._process = NodeProcess(config.node, log, serves=serves, **options)
         self._mount = Mount(self._home / "data", self._home / DISK_NAME, **options) if config.mounts else None
         self._data = self._home / (fuse_mount.BACKING_DIRECTORY if config.mounts else "data")
         self._environment = {
@@ -90,8 +99,8 @@ class HostAgent(Agent):
         if os.geteuid() == 0:
             for name in (CLOCK_NAME, DISK_NAME):
                 with contextlib.suppress(FileNotFoundError):
-                    os.chown(self._home / name, config.user, user.pw_gid)
-        self._held: asyncio.Server | None = None
+                    os.chown(self._home / name, user.pw_uid, user.pw_gid)
+        self._held: dict[int, asyncio.Server] = {}
         self._heard_at = time.monotonic()
 
     async def run(self, ready: Any) -> None:
@@ -111,6 +120,8 @@ class HostAgent(Agent):
                     await self._mount.end()
             if self._filter is not None:
                 await run_steps(self._filter.remove())
+            self._process.abandon()
+            await asyncio.to_thread(give_back, self._config.run)
 
     async def _choose_filter(self) -> None:
         if self._filters:
@@ -137,8 +148,11 @@ class HostAgent(Agent):
             case "release":
                 return self._release()
             case "reach":
-                ways = await asyncio.gather(*(_reaches(*address) for address in request["others"].values()))
+                others = (Address(*address) for address in request["others"].values())
+                ways = await asyncio.gather(*(listeners.accepts(address, REACH_BUDGET_S) for address in others))
                 return [name for name, reached in zip(request["others"], ways, strict=True) if not reached]
+            case "ports":
+                return sorted(await asyncio.to_thread(self._service_ports))
             case "start":
                 launch = Launch(request["argv"], request["env"])
                 await process.start(lambda: launch, self._environment)
@@ -148,12 +162,14 @@ class HostAgent(Agent):
                     await self._mount.lose()
             case "stop":
                 await process.stop()
+            case "confirm-ended":
+                await process.confirm_ended()
             case "pause":
                 await process.pause()
             case "resume":
                 await process.resume()
             case "state":
-                return process.state()
+                return await process.server_state()
             case "account":
                 return await process.account()
             case "starve":
@@ -190,18 +206,28 @@ class HostAgent(Agent):
                 return await super()._do(request)
         return True
 
+    def _service_ports(self) -> set[int]:
+        """Return the declared ports, and the others on which the node's processes listen."""
+        main, listening = self._config.listen[1], listeners.sockets(os.getpid())
+        found = listeners.ports_of(self._process.members(), listening)
+        if main in listening.values() and main not in found:  # `launch` had another program start the server
+            owners = {one.pid for one in psutil.net_connections("tcp") if one.laddr[1:] == (main,) and not one.raddr}
+            found |= listeners.ports_of((pid for pid in owners if pid and pid != 1), listening)  # systemd has sshd's
+        return {main, *self._config.other_ports, *self._config.named_ports, *found}
+
     async def _hold(self) -> bool:
-        if self._held is None:
+        host, main = self._config.listen
+        for port in {main, *self._config.other_ports} - self._held.keys():
             try:
-                self._held = await asyncio.start_server(_hang_up, *self._config.listen)
+                self._held[port] = await asyncio.start_server(_hang_up, host, port)
             except OSError as problem:
-                raise AgentError(f"port {self._config.listen[1]} can't be used: {problem.strerror}") from problem
+                reason = os.strerror(problem.errno or 0)
+                raise AgentError(f"port {port} of {self._config.address} can't be used: {reason}") from problem
         return True
 
     def _release(self) -> bool:
-        if self._held is not None:
-            self._held.close()
-            self._held = None
+        while self._held:
+            self._held.popitem()[1].close()
         return True
 
     async def _fill(self, files: dict[str, bytes]) -> None:
@@ -209,19 +235,8 @@ class HostAgent(Agent):
         async with self._process.prevent_start():
             await asyncio.to_thread(data_folder.replace, folder, files)
             if os.geteuid() == 0:
-                group = pwd.getpwuid(self._config.user).pw_gid
                 for path in (folder, *folder.rglob("*")):
-                    os.chown(path, self._config.user, group)
-
-
-async def _reaches(host: str, port: int) -> bool:
-    try:
-        async with asyncio.timeout(REACH_BUDGET_S):
-            _, writer = await asyncio.open_connection(host, port)
-    except OSError:
-        return False
-    writer.close()
-    return True
+                    os.chown(path, self._user.pw_uid, self._user.pw_gid)
 
 
 async def _hang_up(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from cluster.concurrency import all_of
 from cluster.errors import HostLostError
 from cluster.places.agents.agent_client import Agents, AgentUnreachableError
+from cluster.places.agents.packet_filter import Blocked
 from cluster.places.processes.data_folder import ENCODED_BYTES_MAX
-from cluster.systems.base import MAIN_PORT
 
 #: How long to retry while the connection is down. Shorter than the nemesis's timeout for a step.
 RETRY_BUDGET_S = 9.0
@@ -29,6 +30,27 @@ class HostAgents(Agents):
         super().__init__()
         #: Why each lost agent cannot be reached, by node.
         self.lost: dict[str, str] = {}
+        #: Every port on which a node has listened. A system need not declare them, and some open only in a leader.
+        self._service_ports: set[int] = set()
+
+    async def _apply(self) -> None:
+        if self._cuts:
+            await all_of(map(self._learn_ports, self._agents))
+        await super()._apply()
+
+    async def _block(self, name: str, *, renew: bool = False) -> None:
+        if renew and self._cuts:
+            await self._learn_ports(name)
+        await super()._block(name, renew=renew)
+
+    async def _learn_ports(self, name: str) -> None:
+        self._service_ports.update(await self.ask(name, "ports"))
+
+    def _blocked_at(self, name: str) -> Blocked:
+        blocked = super()._blocked_at(name)
+        if not (blocked and self._service_ports):  # without ports, the filter would cut the whole host
+            return Blocked()
+        return replace(blocked, only_ports=frozenset(self._service_ports))
 
     async def check(self, name: str) -> None:
         """Raise PlaceError unless the agent responds. A lost one gets one attempt, with which it may return."""
@@ -39,19 +61,21 @@ class HostAgents(Agents):
         self.lost.pop(name, None)
 
     async def unreached(self) -> list[str]:
-        """Test the connections between all nodes, and return a message for each node that some peer cannot reach.
+        """Test the connections between all nodes, and return a message for each port that some peer cannot reach.
 
-        Each agent must already be listening on its node's main port. Raises PlaceError.
+        Each agent must already be listening on its node's ports. Raises PlaceError.
         """
         others = {
-            name: (agent.ports[MAIN_PORT].host, agent.ports[MAIN_PORT].port) for name, agent in self._agents.items()
+            f"port {address.port} of {address.host} ({name})": (address.host, address.port)
+            for name, agent in self._agents.items()
+            for address in agent.ports.values()
         }
         missed = await all_of(self.ask(name, "reach", others=others) for name in self._agents)
         problems = []
-        for target, (host, port) in others.items():
+        for target in others:
             sources = [source for source, names in zip(self._agents, missed, strict=True) if target in names]
             if sources:
-                problems.append(f"port {port} of {host} ({target}) can't be reached from {', '.join(sources)}")
+                problems.append(f"{target} can't be reached from {', '.join(sources)}")
         return problems
 
     async def ask(self, name: str, what: str, **about: Any) -> Any:

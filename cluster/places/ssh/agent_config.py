@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from cluster.address import LOOPBACK
+
 
 @dataclass(frozen=True, slots=True)
 class AgentConfig:
@@ -26,3 +28,11 @@ class AgentConfig:
     controls: Sequence[str]
     probes: tuple[int, int]
     mounts: bool = False
+    #: The node's IP address and further ports, as its peers know them.
+    address: str = LOOPBACK
+    other_ports: Sequence[int] = ()
+    #: The service's ports on which another program may listen.
+    named_ports: Sequence[int] = ()
+    #: See `Server.systemd_unit` and `Server.run_as`.
+    unit: str | None = None
+    run_as: str | None = None

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from cluster.errors import PlaceError
 from cluster.places.ownership_markers import Harness
 from cluster.places.ssh.host_config import Host
+from cluster.redaction import redact
 
 if TYPE_CHECKING:
     from cluster.places.ssh.host_commands import RemoteHost
@@ -67,7 +68,7 @@ def keep(left: RunResources) -> None:
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
             temporary = path.with_suffix(".tmp")
-            temporary.write_text(left.dump())
+            temporary.write_text(redact(left.dump()))  # a proxy command may have a password
             temporary.replace(path)
         except OSError as problem:
             raise PlaceError(f"{path}: cannot record the run's hosts: {problem.strerror}") from problem
@@ -98,16 +99,15 @@ def _read(path: Path) -> RunResources:
 
 def _host(about: dict[str, Any]) -> Host:
     known = {field.name: about[field.name] for field in fields(Host) if field.name in about}
-    known["key"] = None if known["key"] is None else Path(known["key"])
-    known["known_hosts"] = Path(known["known_hosts"])
+    known |= {name: Path(known[name]) for name in ("key", "known_hosts", "ssh_config") if known.get(name)}
     return Host(**known)
 
 
-def remove(left: RunResources) -> list[str]:
+def remove(left: RunResources, *, whole: bool = True) -> list[str]:
     """Stop the run's processes, remove its rules, collect its logs and data, and delete its directory on each host.
 
     Return what could not be collected. If anything remains on a host, keep the record and raise PlaceError with the
-    details.
+    details. The record also stays unless `left` has the `whole` run.
     """
     outcomes = _for_each_host(left.hosts, lambda node, host: _remove(left, node, host))
     stays = [problem for _, problems in outcomes for problem in problems]
@@ -118,7 +118,8 @@ def remove(left: RunResources) -> list[str]:
         raise PlaceError(
             f"{'; '.join(stays)}{undone}. Retry when the host can be reached; if it is gone for good, remove {records}"
         )
-    forget(left)
+    if whole:
+        forget(left)
     return [lost for unsaved, _ in outcomes for lost in unsaved]
 
 
@@ -159,8 +160,11 @@ def remote_folder(remote: RemoteHost) -> str:
     return remote.folder(home.decode().strip())
 
 
-def left_on(hosts: Sequence[Host]) -> tuple[list[RunResources], list[str]]:
-    """Return the leftovers of all runs on these hosts, whoever started them, and the errors from querying hosts."""
+def left_on(hosts: Sequence[Host], *, any_port: bool = True) -> tuple[list[RunResources], list[str]]:
+    """Return the leftovers of all runs on these hosts, whoever started them, and the errors from querying hosts.
+
+    Without `any_port`, leave out the runs that may be alive on another `node_port`.
+    """
     found: dict[str, RunResources] = {}
     problems: list[str] = []
     for host, (runs, problem) in zip(
@@ -172,7 +176,9 @@ def left_on(hosts: Sequence[Host]) -> tuple[list[RunResources], list[str]]:
             left = RunResources(
                 run, Harness.parse(str(about.get("harness"))), None if folder is None else Path(folder), {}
             )
-            found.setdefault(run, left).hosts[str(about.get("node", host))] = host
+            is_dead = left.harness is not None and left.harness.alive() is False
+            if any_port or about.get("port") == str(host.node_port) or (is_dead and "port" not in about):
+                found.setdefault(run, left).hosts[str(about.get("node", host))] = host
     return list(found.values()), problems
 
 

@@ -12,6 +12,7 @@ import logging
 import select
 import shlex
 import socket
+import subprocess
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -19,8 +20,9 @@ from typing import NamedTuple
 
 import paramiko
 
+from cluster.address import LOOPBACK
 from cluster.errors import PlaceError
-from cluster.places.ssh import keys
+from cluster.places.ssh import keys, openssh_config
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.quoting import for_any_shell
 
@@ -68,6 +70,8 @@ class Connection:
         self._notify = say
         self._accept_new = accept_new
         self._client: paramiko.SSHClient | None = None
+        #: Closes the client, and the jump hosts or the proxy command that it uses.
+        self._route = contextlib.ExitStack()
         self._lock = threading.Lock()
         self._closed = False
         self._lost = False
@@ -119,15 +123,13 @@ class Connection:
             ) from problem
         return channel
 
-    def open(self, port: int) -> paramiko.Channel:
-        """Open a channel to a loopback port of the host. Raises OSError if nothing listens there."""
+    def open(self, port: int, address: str = LOOPBACK) -> paramiko.Channel:
+        """Open a channel to a port of the host. Raises OSError if nothing listens there."""
         deadline = time.monotonic() + RECONNECT_BUDGET_S
         while True:
             transport = self._transport()
             try:
-                return transport.open_channel(
-                    "direct-tcpip", ("127.0.0.1", port), ("127.0.0.1", 0), timeout=CHANNEL_BUDGET_S
-                )
+                return transport.open_channel("direct-tcpip", (address, port), (LOOPBACK, 0), timeout=CHANNEL_BUDGET_S)
             except paramiko.ChannelException as problem:
                 if problem.code == paramiko.common.OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED:
                     raise PlaceError(f"{self.host}: sshd forbids forwarding; it needs AllowTcpForwarding yes") from None
@@ -164,7 +166,8 @@ class Connection:
                 break
             except OSError as problem:
                 if not self._lost:
-                    raise PlaceError(f"{self.host} can't be reached: {_error_text(problem)}") from problem
+                    via = f" through {self.host.proxy_jump}" if self.host.proxy_jump else ""
+                    raise PlaceError(f"{self.host} can't be reached{via}: {_error_text(problem)}") from problem
                 if time.monotonic() > began + RECONNECT_BUDGET_S:
                     self.failure = f"{self.host} can't be reached any more: {_error_text(problem)}"
                     raise PlaceError(self.failure) from problem
@@ -180,33 +183,45 @@ class Connection:
 
     def _connect(self) -> paramiko.SSHClient:
         """Connect once. Raises OSError for possibly transient network failures and PlaceError for permanent ones."""
-        host = self.host
-        client = paramiko.SSHClient()
-        known = keys.KnownKeys(host, accept_new=self._accept_new)
-        client.set_missing_host_key_policy(known)
-        sock = socket.create_connection(
-            (host.address, host.port), RECONNECT_BUDGET_S if self._lost else CONNECT_BUDGET_S
-        )
-        try:
-            self._log_in(client, known, sock)
-        except BaseException:
-            client.close()
-            sock.close()
-            raise
-        transport = client.get_transport()
-        assert transport is not None
-        transport.set_keepalive(KEEPALIVE_S)
+        hops = [*openssh_config.jump_hosts(self.host), self.host]
+        with contextlib.ExitStack() as route:
+            transport = None
+            for hop in hops:
+                known = keys.KnownKeys(hop, accept_new=self._accept_new)
+                sock = self._dial(hop, route) if transport is None else _through(transport, hop)
+                client = route.enter_context(paramiko.SSHClient())
+                client.set_missing_host_key_policy(known)
+                self._log_in(hop, client, known, sock)
+                transport = client.get_transport()
+                assert transport is not None
+                transport.set_keepalive(KEEPALIVE_S)
+            self._route = route.pop_all()
         return client
 
-    def _log_in(self, client: paramiko.SSHClient, known: keys.KnownKeys, sock: socket.socket) -> None:
-        host = self.host
+    def _dial(self, host: Host, route: contextlib.ExitStack) -> socket.socket:
+        if host.proxy_command:  # paramiko's ProxyCommand has no shell, and spins once the command has ended
+            ours, theirs = socket.socketpair()
+            with theirs:
+                shell = ["sh", "-c", f"exec {host.proxy_command}"]
+                proxy = route.enter_context(
+                    subprocess.Popen(shell, stdin=theirs.fileno(), stdout=theirs.fileno(), start_new_session=True)
+                )
+            route.callback(proxy.kill)
+            return route.enter_context(ours)
+        budget_s = RECONNECT_BUDGET_S if self._lost else CONNECT_BUDGET_S
+        sock = route.enter_context(socket.create_connection((host.address, host.port), budget_s))
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if hasattr(socket, "TCP_USER_TIMEOUT"):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, SILENCE_S * 1000)
+        return sock
+
+    def _log_in(
+        self, host: Host, client: paramiko.SSHClient, known: keys.KnownKeys, sock: socket.socket | paramiko.Channel
+    ) -> None:
         key, locked = None, ""
         try:
             if host.key is not None:
                 key, locked = keys.private(host.key)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            if hasattr(socket, "TCP_USER_TIMEOUT"):
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, SILENCE_S * 1000)
             client.connect(
                 host.address,
                 host.port,
@@ -220,14 +235,14 @@ class Connection:
                 transport_factory=known.transport,
             )
         except paramiko.AuthenticationException as problem:
-            raise PlaceError(self._refused(problem, locked)) from problem
+            raise PlaceError(self._refused(host, problem, locked)) from problem
         except (paramiko.SSHException, EOFError) as problem:
             if "No authentication methods" in str(problem):
-                raise PlaceError(self._refused(problem, locked)) from problem
+                raise PlaceError(self._refused(host, problem, locked)) from problem
             raise OSError(f"no SSH: {_error_text(problem)}") from problem
 
-    def _refused(self, problem: Exception, locked: str) -> str:
-        host = self.host
+    @staticmethod
+    def _refused(host: Host, problem: Exception, locked: str) -> str:
         if isinstance(problem, paramiko.PasswordRequiredException):
             locked = "has a passphrase"
         if locked:
@@ -239,10 +254,9 @@ class Connection:
         )
 
     def _drop(self) -> None:
-        if self._client is not None:
-            client, self._client = self._client, None
-            with contextlib.suppress(Exception):
-                client.close()
+        self._client = None
+        with contextlib.suppress(Exception):
+            self._route.close()
 
     def _run(self, command: Sequence[str], stdin: bytes, budget_s: float) -> CommandResult:
         deadline = time.monotonic() + budget_s
@@ -282,19 +296,28 @@ class Connection:
                 complaint += channel.recv_stderr(PIECE_BYTES)
             if channel.exit_status_ready() and not channel.recv_ready() and not channel.recv_stderr_ready():
                 break
-            if channel.closed:
-                raise EOFError("the connection ended")
             left = deadline - time.monotonic()
             if left <= 0:
                 raise PlaceError(f"{self.host}: the command timed out after {budget_s:g} s: {shlex.join(command)[:80]}")
             # An exit status does not make the channel readable, so poll for it.
             readable.poll(1000 * min(left, EXIT_POLL_S))
+        if channel.recv_exit_status() == -1:  # paramiko's value for a channel that closed without a status
+            # A failed connection closes its channels before it counts as inactive, and a retry must not use it.
+            channel.get_transport().join(RECONNECT_POLL_S)
+            raise EOFError("the connection ended")
         # Drain what arrived between the last read and the exit status.
         while piece := channel.recv(PIECE_BYTES):
             output += piece
         while piece := channel.recv_stderr(PIECE_BYTES):
             complaint += piece
         return CommandResult(channel.recv_exit_status(), bytes(output), complaint.decode(errors="replace"))
+
+
+def _through(jump: paramiko.Transport, host: Host) -> paramiko.Channel:
+    try:
+        return jump.open_channel("direct-tcpip", (host.address, host.port), (LOOPBACK, 0), timeout=CHANNEL_BUDGET_S)
+    except (paramiko.SSHException, EOFError) as problem:
+        raise OSError(f"the jump host could not connect to {host.address}: {_error_text(problem)}") from problem
 
 
 def _error_text(problem: BaseException) -> str:

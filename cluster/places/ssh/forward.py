@@ -1,4 +1,4 @@
-"""Forwards a local loopback port to a host's loopback port over SSH."""
+"""Forwards a local loopback port to a host's port over SSH."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ logger = logging.getLogger(__name__)
 class Forward:
     """A port forward that listens until closed. It resets connections that it cannot forward."""
 
-    def __init__(self, connection: Connection, port: int) -> None:
+    def __init__(self, connection: Connection, port: int, address: str = LOOPBACK) -> None:
         self._connection = connection
-        self._port = port
+        self._port, self._address = port, address
         self._listener = socket.create_server((LOOPBACK, 0), backlog=128)
         self.address = Address(LOOPBACK, self._listener.getsockname()[1])
         threading.Thread(target=self._accept, name=f"forward {connection.host}", daemon=True).start()
@@ -51,7 +51,7 @@ class Forward:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         whole = False
         try:
-            with contextlib.closing(self._connection.open(self._port)) as channel:
+            with contextlib.closing(self._connection.open(self._port, self._address)) as channel:
                 whole = _pipe(sock, channel)
         except (OSError, EOFError, PlaceError, paramiko.SSHException) as problem:
             logger.debug("%s, port %d: %s", self._connection.host, self._port, problem)

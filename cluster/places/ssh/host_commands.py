@@ -25,7 +25,7 @@ INSPECTION_BUDGET_S = 30.0
 #: Enough for five megabytes over a slow connection.
 UPLOAD_BUDGET_S = 60.0
 AGENT_BUDGET_S = 30.0
-END_BUDGET_S = 30.0
+END_BUDGET_S = 30.0 + host_maintenance_script.UNIT_BUDGET_S
 PACK_BUDGET_S = 60.0
 
 _SCRIPT = Path(host_maintenance_script.__file__)
@@ -89,9 +89,9 @@ class RemoteHost:
         """Return the absolute working directory for runs."""
         return str(PurePosixPath(home) / self.host.folder)
 
-    def ask_for_turn(self) -> paramiko.Channel:
+    def ask_for_turn(self, token: str) -> paramiko.Channel:
         """Start the process that waits for the turn on this host and keeps it. Return its channel."""
-        command = [self.host.python, "-c", _FIRST_PART, "turn", str(self.host.node_port)]
+        command = [self.host.python, "-c", _FIRST_PART, "turn", str(self.host.node_port), token]
         return self.connection.start(command, _script_with(b""))
 
     def program(self, name: str, version_arguments: Sequence[str]) -> InstalledProgram | None:
@@ -99,9 +99,22 @@ class RemoteHost:
         found = self._as_user(["program", name, *version_arguments], b"")
         return None if found is None else InstalledProgram(**found)
 
-    def has_files(self, program: str, digests: Mapping[str, str]) -> bool:
-        """Return whether a program's installation has the files with these relative paths and digests."""
-        return bool(self._as_user(["has", program], json.dumps(digests).encode()))
+    def release_digest(self, unit: str | None, patterns: Sequence[str]) -> str:
+        """Return one digest of a systemd unit's files and of those that match the patterns."""
+        return str(json.loads(self._script("files", unit or "", *patterns)))
+
+    def compare(self, program: str, artefact: str | Mapping[str, str], patterns: Sequence[str]) -> list[str]:
+        """Return how a program's installation differs from an artefact; see `host_maintenance_script.compare`."""
+        return list(self._as_user(["compare", program, *patterns], json.dumps(artefact).encode()))
+
+    def borrow(self, run: str, unit: str) -> None:
+        """Stop a systemd service, and take it over until `end`."""
+        self._script("borrow", run, unit, budget_s=END_BUDGET_S, again=False)
+
+    def share(self, run: str, folder: str, user: str) -> str:
+        """Move the node's directory to where `user` can reach it, and return its new path."""
+        self._script("share", run, folder, user, again=False)
+        return f"{host_maintenance_script.SHARED}/{run}/node"
 
     def _as_user(self, arguments: Sequence[str], stdin: bytes) -> Any:
         command = [self.host.python, "-c", _FIRST_PART, *arguments]
@@ -121,19 +134,18 @@ class RemoteHost:
         )
         return f"{own}/compiled:{own}/{wheel.name}"
 
-    def start_agent(self, config: AgentConfig, modules: str, *, root: bool) -> int:
+    def start_agent(self, config: AgentConfig, modules: str) -> int:
         """Start the agent with PYTHONPATH `modules`. Return its loopback port."""
         variables = [f"PYTHONPATH={modules}", f"{host_maintenance_script.RUN_VARIABLE}={config.run}"]
+        variables.append(f"{host_maintenance_script.PORT_VARIABLE}={self.host.node_port}")
         command = ["env", *variables, self.host.python, "-P", "-m", "cluster.places.ssh.agent"]
-        system = self._systemd == "system"
         if self._systemd:
-            user = [] if root or not self.sudo else [f"--uid={config.user}"]
-            command = [*host_maintenance_script.unit_command(config.run, self._systemd), *user, *command]
+            command = [*host_maintenance_script.unit_command(config.run, self._systemd), *command]
         output = self.connection.output(
             command,
             stdin=json.dumps(asdict(config)).encode() + b"\n",
             budget_s=AGENT_BUDGET_S,
-            sudo=(root or system) and self.sudo,
+            sudo=self.sudo,  # even a plain stop needs root if `launch` uses sudo
         )
         answer = json.loads(output)
         if "error" in answer:
@@ -164,13 +176,13 @@ class RemoteHost:
         found: Collection[str] = json.loads(self._script(*arguments, budget_s=END_BUDGET_S))
         return [f"{self.host}: {problem}" for problem in found]
 
-    def _script(self, *arguments: str, budget_s: float = INSPECTION_BUDGET_S) -> bytes:
+    def _script(self, *arguments: str, budget_s: float = INSPECTION_BUDGET_S, again: bool = True) -> bytes:
         return self.connection.output(
             [self.host.python, "-", *arguments],
             stdin=_SCRIPT.read_bytes(),
             budget_s=budget_s,
             sudo=self.sudo,
-            again=True,
+            again=again,
         )
 
 

@@ -43,6 +43,14 @@ class Host:
     python: str = "python3"
     folder: str = FOLDER
     known_hosts: Path = field(default_factory=known_hosts)
+    #: The OpenSSH configuration, and its ProxyJump and ProxyCommand for this host.
+    ssh_config: Path | None = None
+    proxy_jump: str = ""
+    proxy_command: str = ""
+
+    @property
+    def is_proxied(self) -> bool:
+        return bool(self.proxy_jump or self.proxy_command)
 
     def __str__(self) -> str:
         return f"{self.user}@{self.address}" + ("" if self.port == SSH_PORT else f":{self.port}")

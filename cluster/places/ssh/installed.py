@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeVar
 
 from cluster import code_identity
 from cluster.code_identity import Subject
+from cluster.places.host_maintenance_script import files_in
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
@@ -18,6 +19,8 @@ from cluster.systems.server import Server
 
 T = TypeVar("T")
 
+DIFFERENCES_SHOWN = 5
+
 
 @dataclass(frozen=True, slots=True)
 class Installation:
@@ -25,12 +28,17 @@ class Installation:
 
     name: str
     programs: Mapping[str, InstalledProgram | None]
+    #: By node, the digest of its unit and `release_files`. A configuration may differ between hosts of one release.
+    files: Mapping[str, str] = field(default_factory=dict)
 
     @staticmethod
     def of(system: Server, hosts: Mapping[str, Host]) -> Installation:
         """Ask the hosts. Raises PlaceError."""
         found = _on_each(hosts, lambda remote: remote.program(system.program, system.version_arguments))
-        return Installation(system.name, found)
+        if not (system.systemd_unit or system.release_files):
+            return Installation(system.name, found)
+        files = _on_each(hosts, lambda remote: remote.release_digest(system.systemd_unit, system.release_files))
+        return Installation(system.name, found, files)
 
     def _nodes_by_release(self) -> dict[InstalledProgram, list[str]]:
         releases: dict[InstalledProgram, list[str]] = {}
@@ -57,25 +65,29 @@ class Installation:
     def subject(self) -> Subject | None:
         """Return the program's identity, without its version; None if no host has the program."""
         releases = self._nodes_by_release()
-        if not self.is_mixed:
-            identities = (
-                Subject("program", self.name, None, one.sha256, code_sha256=one.code_sha256) for one in releases
-            )
-            return next(identities, None)
-        # No artefact has this digest, so an audit cannot be tied to one that only some of the nodes ran.
-        digest = code_identity.combined((node, one.code_sha256) for one, nodes in releases.items() for node in nodes)
+        if not releases:
+            return None
+        first = next(iter(releases))
+        if not (self.is_mixed or self.files):
+            return Subject("program", self.name, sha256=first.sha256, code_sha256=first.code_sha256)
+        # No artefact has this digest, so an audit is tied to one only if `differences` finds none on any host.
+        programs = ((node, one.code_sha256) for one, nodes in releases.items() for node in nodes)
+        digest = code_identity.combined([*programs, *self.files.items()])
         return Subject("program", self.name, sha256=digest, code_sha256=digest)
 
 
-def has_artefact(system: Server, hosts: Mapping[str, Host], artefact: Path) -> bool:
-    """Return whether every host has this file, or this directory's files, as part of the server's installation.
-
-    Raises PlaceError, OSError.
-    """
-    root = artefact if artefact.is_dir() else artefact.parent
-    files = code_identity.source_files(artefact) if artefact.is_dir() else [artefact]
-    digests = {file.relative_to(root).as_posix(): code_identity.digest(file) for file in files}
-    return bool(digests) and all(_on_each(hosts, lambda remote: remote.has_files(system.program, digests)).values())
+def differences(system: Server, hosts: Mapping[str, Host], artefact: Path) -> str | None:
+    """Describe how the hosts' installations differ from this file or directory. Raises PlaceError, OSError."""
+    files = map(Path, files_in(str(artefact)))
+    digests = {file.relative_to(artefact).as_posix(): code_identity.digest(file) for file in files}
+    if not digests:
+        return f"{artefact} has no files"
+    expected = digests if artefact.is_dir() else digests["."]
+    found = _on_each(hosts, lambda remote: remote.compare(system.program, expected, system.release_files))
+    lines = [f"on {hosts[node].address}, {line}" for node, some in found.items() for line in some]
+    if len(lines) > DIFFERENCES_SHOWN:
+        lines[DIFFERENCES_SHOWN:] = [f"and {len(lines) - DIFFERENCES_SHOWN:,} more"]
+    return "; ".join(lines) or None
 
 
 def _on_each(hosts: Mapping[str, Host], ask: Callable[[RemoteHost], T]) -> dict[str, T]:

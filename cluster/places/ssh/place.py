@@ -31,6 +31,7 @@ from cluster.faulty.control import DiskMode
 from cluster.image import ssh_wheel
 from cluster.places.agents.packet_filter import FILTERS, PROBE_PORTS, probe_ports
 from cluster.places.base import (
+    LOOPBACK,
     SHAPING,
     Capability,
     Clock,
@@ -45,8 +46,8 @@ from cluster.places.base import (
 )
 from cluster.places.link_interface import LinkDelegation
 from cluster.places.ownership_markers import Harness
-from cluster.places.processes import control_files, data_folder
-from cluster.places.ssh import cleanup_records, installed, preflight
+from cluster.places.processes import control_files, data_folder, listeners
+from cluster.places.ssh import cleanup_records, installed, preflight, turns
 from cluster.places.ssh.agent_client import HostAgents
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.cleanup_records import RunResources
@@ -55,8 +56,19 @@ from cluster.places.ssh.forward import Forward
 from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.host_info import HostInfo
+from cluster.places.ssh.hosted_service import HostedService
 from cluster.places.ssh.preflight import FOR_ROOT
-from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports, packages
+from cluster.systems.base import (
+    MAIN_PORT,
+    Address,
+    Launch,
+    NodeView,
+    Port,
+    PythonLauncher,
+    System,
+    other_ports,
+    packages,
+)
 from cluster.systems.server import Server
 
 P = ParamSpec("P")
@@ -73,8 +85,8 @@ logger = logging.getLogger(__name__)
 
 @dataclass(slots=True, eq=False)
 class _Node:
-    """One node's host. `folder` is the remote working directory, `modules` the remote PYTHONPATH, and `ways` the SSH
-    forwards to the node's ports."""
+    """One node's host. `folder` is the remote working directory, `home` the node's, `modules` the remote PYTHONPATH,
+    and `ways` the SSH forwards to the node's ports."""
 
     name: str
     connection: Connection
@@ -83,6 +95,7 @@ class _Node:
     folder: str
     ways: dict[str, Forward]
     modules: str = ""
+    home: str = ""
     view: NodeView | None = None
 
 
@@ -117,6 +130,9 @@ class SshPlace(LinkDelegation):
         self.nodes: Sequence[str] = tuple(nodes)
         #: Identifies the run's directory, processes and filter rules on its hosts.
         self.run = secrets.token_hex(4)
+        self._service = HostedService.of(system)
+        #: Starts each lock's name at the server. A unit keeps its data, with the locks of earlier runs and other users.
+        self.key_prefix = f"r{int(self.run, 16)}-" if self._service.systemd_unit else ""
         self._folder = folder.resolve()
         self._hosts = dict(zip(self.nodes, hosts, strict=False))
         self._resources = RunResources(self.run, Harness.this(), self._folder, dict(self._hosts))
@@ -127,7 +143,7 @@ class SshPlace(LinkDelegation):
         self._connections: list[Connection] = []
         self._forwards: list[Forward] = []
         self._threads = ThreadPoolExecutor(THREADS_PER_HOST * len(self.nodes), thread_name_prefix="ssh")
-        self._equipment = usable(self.capabilities, system)
+        self._equipment = usable(self.capabilities, system).difference(self._service.ruled_out())
         self._direct = False
         self._kept = False
         self._heartbeat: asyncio.Task[None] | None = None
@@ -156,8 +172,9 @@ class SshPlace(LinkDelegation):
     def installed_program(self) -> Subject | None:
         return None if self._installation is None else self._installation.subject()
 
-    def has_installed(self, artefact: Path) -> bool:
-        return isinstance(self.system, Server) and installed.has_artefact(self.system, self._hosts, artefact)
+    def differences_from(self, artefact: Path) -> str | None:
+        assert isinstance(self.system, Server), "only a server has an installed program"
+        return installed.differences(self.system, self._hosts, artefact)
 
     def mixed_releases(self) -> str | None:
         if self._installation is None or not self._installation.is_mixed:
@@ -200,11 +217,14 @@ class SshPlace(LinkDelegation):
         for node in made:
             node.view = await self._view(node)
             if not self._direct or Capability.CUT_CLIENTS in self._equipment:
-                node.ways[MAIN_PORT] = await self._forward(node, self._hosts[node.name].node_port)
+                host = self._hosts[node.name]
+                bound = host.node_address if self._service.systemd_unit else LOOPBACK  # others listen everywhere
+                node.ways[MAIN_PORT] = await self._forward(node, host.node_port, bound)
         logger.info("clients reach nodes %s", "directly" if self._direct else "through SSH: there is no direct route")
 
     def _connect(self, name: str, host: Host) -> _Node:
-        connection, remote = _connect(host, partial(self._heard, name))
+        connection = Connection(host, partial(self._heard, name))
+        remote = RemoteHost(connection)
         self._connections.append(connection)
         connection.connect()
         look = remote.look()
@@ -213,9 +233,12 @@ class SshPlace(LinkDelegation):
     def _check(self) -> None:
         """Raise PlaceError if a host does not meet the run's requirements."""
         problems = []
-        ours = {node.look.harness for node in self._nodes.values()}
+        ours = {node.look.harness for node in self._nodes.values() if not node.remote.host.is_proxied}
         for name, node in self._nodes.items():
-            problems += preflight.unmet_requirements(node.remote.host, node.look, root=bool(self._equipment & FOR_ROOT))
+            look = replace(node.look, free=True) if self._service.systemd_unit else node.look  # it is stopped later
+            problems += preflight.unmet_requirements(node.remote.host, look, root=bool(self._equipment & FOR_ROOT))
+            if self._service.needs_root and look.rights:
+                problems.append(f"{node.remote.host}: `systemd_unit` and `run_as` need root: {look.rights}")
             if Capability.CUT_LINKS in self._equipment and self._hosts[name].node_address in ours:
                 problems.append(
                     f"{node.remote.host} is this machine: partitions would also cut off Fencepost; use another host"
@@ -235,25 +258,35 @@ class SshPlace(LinkDelegation):
 
     def _upload(self, node: _Node, archive: Path) -> int:
         """Upload Fencepost's wheel to the node's host and start the agent there. Return the agent's loopback port."""
-        host, own = node.remote.host, f"{node.folder}/{self.run}"
+        host, service = node.remote.host, self._service
         mark = {"harness": str(self._resources.harness), "folder": str(self._folder), "node": node.name}
-        node.modules = node.remote.lay_out(self.run, node.folder, mark, archive)
+        node.modules = node.remote.lay_out(self.run, node.folder, {**mark, "port": str(host.node_port)}, archive)
+        node.home = f"{node.folder}/{self.run}/node"
+        if service.systemd_unit:
+            node.remote.borrow(self.run, service.systemd_unit)
+        elif service.run_as:
+            node.home = node.remote.share(self.run, node.folder, service.run_as)
         config = AgentConfig(
             self._agents.secret,
             self.run,
             node.name,
-            f"{own}/node",
+            node.home,
             node.look.uid,
             (_any_address(host), host.node_port),
             self._filters if self._equipment & FOR_ROOT else (),
             control_files.names(self._equipment),
             (self._probes.start, self._probes.stop),
             mounts_disks(self._equipment, self.system),
+            address=host.node_address,
+            other_ports=[address.port for address in self._inner_ports(node.name).values()],
+            named_ports=list(service.port_numbers.values()),
+            unit=service.systemd_unit,
+            run_as=service.run_as,
         )
-        return node.remote.start_agent(config, node.modules, root=bool(self._equipment & FOR_ROOT))
+        return node.remote.start_agent(config, node.modules)
 
-    async def _forward(self, node: _Node, port: int) -> Forward:
-        way = await self._call(Forward, node.connection, port)
+    async def _forward(self, node: _Node, port: int, address: str = LOOPBACK) -> Forward:
+        way = await self._call(Forward, node.connection, port, address)
         self._forwards.append(way)
         return way
 
@@ -262,13 +295,13 @@ class SshPlace(LinkDelegation):
         return Address(host.node_address, host.node_port)
 
     def _inner_ports(self, node: str) -> dict[str, Address]:
-        """Return the addresses of the system's additional ports, which follow the main port."""
+        """Return the addresses of the system's additional ports, which follow the main port unless they are fixed."""
         host = self._hosts[node]
-        names = enumerate(other_ports(self.system), start=1)
-        return {name: Address(host.node_address, host.node_port + position) for position, name in names}
+        names = enumerate(other_ports(self.system), start=host.node_port + 1)
+        return {name: Address(host.node_address, self._service.port_numbers.get(name, port)) for port, name in names}
 
     async def _view(self, node: _Node) -> NodeView:
-        host, home = self._hosts[node.name], Path(f"{node.folder}/{self.run}/node")
+        host, home = self._hosts[node.name], Path(node.home)
         everywhere = _any_address(host)
         shapes = bool(self._equipment & SHAPING)
         framed = Capability.SHAPE_FRAMES in self._equipment
@@ -299,16 +332,11 @@ class SshPlace(LinkDelegation):
             if problems := await self._agents.unreached() and await self._agents.unreached():
                 remedy = "check for a firewall, or change `node_port` or `node_address` in the hosts file"
                 raise PlaceError(f"{'; '.join(problems)}: {remedy}")
-            async with asyncio.timeout(DIRECT_BUDGET_S):
-                for node in self.nodes:
-                    address = self._outer(node)
-                    _, writer = await asyncio.open_connection(address.host, address.port)
-                    writer.close()
-        except OSError:
-            return False
+            if any(host.is_proxied for host in self._hosts.values()):  # here, their addresses may mean other machines
+                return False
+            return all(await all_of(listeners.accepts(self._outer(node), DIRECT_BUDGET_S) for node in self.nodes))
         finally:
             await all_of(self._agents.ask(node, "release") for node in self.nodes)
-        return True
 
     def _outer(self, node: str) -> Address:
         """Return the node's address as seen from this machine."""
@@ -341,14 +369,17 @@ class SshPlace(LinkDelegation):
     async def start_node(self, node: str) -> None:
         view = self._node(node).view
         assert view is not None, "nodes start only after setup"
-        launch = self.system.launch(view)
+        unit = self._service.systemd_unit
+        launch = Launch(["systemctl", "start", "--wait", unit]) if unit else self.system.launch(view)
         await self._agents.ask(node, "start", argv=[*launch.argv], env={**launch.env})
 
     async def kill_node(self, node: str) -> None:
         await self._ask(node, "kill")
+        await self._ask(node, "confirm-ended")
 
     async def stop_node(self, node: str) -> None:
         await self._ask(node, "stop")
+        await self._ask(node, "confirm-ended")
 
     async def pause_node(self, node: str) -> None:
         await self._ask(node, "pause")
@@ -414,7 +445,7 @@ class SshPlace(LinkDelegation):
         return data_folder.decode({"": piece})[""], int(end)
 
     async def lost(self) -> str | None:
-        """Describe the host agents that no longer respond, or return None. They should live until the run ends."""
+        """Describe the agents or the turn that the run has lost, or return None."""
         outcomes = await asyncio.gather(*map(self._agents.check, self._nodes), return_exceptions=True)
         gone = [
             f"{node} on {self._hosts[node]} ({outcome})"
@@ -422,7 +453,7 @@ class SshPlace(LinkDelegation):
             if isinstance(outcome, PlaceError)
         ]
         if not gone:
-            return None
+            return turns.lost()
         return f"a host can't be reached any more, has rebooted, or its agent was killed: {', '.join(gone)}"
 
     # ---- teardown
@@ -433,8 +464,8 @@ class SshPlace(LinkDelegation):
         await self._agents.close()
         problems: list[str] = []
         try:
-            if self._forwards:
-                stopping = (self.stop_node(node) for node in self._nodes if node not in self._agents.lost)
+            if self._forwards and not self._service.systemd_unit:  # a unit gets its own time to stop, below
+                stopping = (self._ask(node, "stop") for node in self._nodes if node not in self._agents.lost)
                 outcomes = await asyncio.gather(*stopping, return_exceptions=True)
                 problems += [str(outcome) for outcome in outcomes if isinstance(outcome, PlaceError)]
         finally:
@@ -483,11 +514,6 @@ class SshPlace(LinkDelegation):
             return self._nodes[node]
         except KeyError:
             raise PlaceError(f"there is no node {node}; the place has {', '.join(self._nodes) or 'none yet'}") from None
-
-
-def _connect(host: Host, heard: Callable[[str], object]) -> tuple[Connection, RemoteHost]:
-    connection = Connection(host, heard)
-    return connection, RemoteHost(connection)
 
 
 def _any_address(host: Host) -> str:

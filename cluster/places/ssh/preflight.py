@@ -50,8 +50,8 @@ def unmet_requirements(host: Host, found: HostInfo, *, root: bool = False) -> li
     problems = []
     if not found.free:
         problems.append(
-            f"{host}: port {host.node_port} is in use, perhaps by leftovers of another run (remove them with "
-            "`fencepost clean --hosts FILE`); set `node_port` in the hosts file to use another port"
+            f"{host}: port {host.node_port} is in use: stop the program that has it, name its `systemd_unit` in the "
+            "system module, or set another `node_port` in the hosts file"
         )
     if root and (problem := _root_problem(host, found)):
         problems.append(problem)
@@ -77,6 +77,8 @@ def unavailable(hosts: Sequence[Host]) -> dict[Capability, str]:
             reasons = dict.fromkeys(FOR_ROOT, problem) | reasons
         if problem := wall_clock(found):
             reasons.setdefault(Capability.TURN_WALL_CLOCKS, f"{host}: {problem}")
+        if host.is_proxied:
+            reasons.setdefault(Capability.CUT_CLIENTS, f"clients reach {host} only through SSH")
         if "nft" not in found.filters:
             reasons.setdefault(Capability.LOSE_PACKETS, f"{host}: packet loss needs nftables")
     return reasons

@@ -15,7 +15,7 @@ from fencepost.locktest.clusters import disk_faults, faults
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
-from fencepost.runs.host_turn import NO_PROXY
+from fencepost.runs.host_turn import on_any_hosts
 
 
 def record(subject: LockUnderTest, plan: Plan | None, omissions: Omissions) -> None:
@@ -55,7 +55,7 @@ def _record_hosts(subject: LockUnderTest, plan: Plan, omissions: Omissions) -> N
     possible = {one.name: one.fault.row for one in plan.planned()}
     for able, reason in base.unavailable.items():
         wanted = Plan(subject, replace(plan.base, unavailable=dict.fromkeys(base.unavailable.keys() - {able}, "")))
-        omit = omissions.not_tested if reason == NO_PROXY and not is_filtered else omissions.not_supported
+        omit = omissions.not_tested if able in on_any_hosts(base) and not is_filtered else omissions.not_supported
         for row in (one.fault.row for one in wanted.planned() if one.name not in possible and plan.selects(one)):
             partly = "only some of its cases are possible: " if row in possible.values() else ""
             omit(row, partly + reason, blocks=is_filtered)

@@ -46,6 +46,8 @@ class Provenance:
     _program: Subject | None = None
     #: The release artefact, if the nodes' hosts have it installed.
     _artefacts: list[Subject] = field(default_factory=list)
+    #: Which files on the hosts identify the release, and how they differ from the artefact.
+    _hosts: dict[str, Any] = field(default_factory=dict)
     _locations: dict[str, Any] = field(default_factory=dict)
     _copy: code_copy.CodeCopy = field(init=False)
 
@@ -125,6 +127,9 @@ class Provenance:
         if root is not None and not root.name.endswith("-packages"):
             file = Path(inspect.getfile(inspect.getmodule(type(system)) or type(system))).resolve()
             self._system_files = self._store(SYSTEM, source_files.of_module(file, root, ("cluster", "checker")), root)
+        if isinstance(system, Server) and self.scenario.on_hosts:
+            parts = getattr(system, "program", None), system.systemd_unit, *system.release_files
+            self._hosts["compared"] = ", ".join(map(str, filter(None, parts)))
         if isinstance(system, Server) and self.scenario.place == "local":
             self._add_server_program(system, is_own=root is not None)
         elif not registry.is_own(name) and (sources := getattr(system, "source_folder", None)) is not None:
@@ -160,11 +165,14 @@ class Provenance:
         is_own = registry.is_own(self.scenario.system)
         self._program = program if is_own else replace(program, kind="server", name=self.scenario.system)
         artefact = self.scenario.subject
-        if artefact is not None and Path(artefact).exists() and place.has_installed(Path(artefact)):
+        if artefact is None or not Path(artefact).exists():
+            return
+        self._hosts["differences"] = place.differences_from(Path(artefact))
+        if self._hosts["differences"] is None:
             self._artefacts = [replace(release_artefacts.identify(artefact)[0], kind="file")]
 
     def to_dict(self, server_version: str, place: object) -> dict[str, Any]:
-        """Return the `subject`, `components`, `locations` and `left_out` sections of versions.json."""
+        """Return the `subject`, `components`, `locations`, `left_out` and `hosts` sections of versions.json."""
         server = replace(self._program or Subject("server", self.scenario.system), version=server_version)
         if server.kind == "program":
             server = replace(server, version=server_version.removeprefix(server.name).strip() or None)
@@ -180,6 +188,7 @@ class Provenance:
             "components": listed,
             "locations": self._locations,
             "left_out": self._copy.to_dict(),
+            "hosts": self._hosts,
         }
 
     def _watch_launches(self, system: Server) -> None:
@@ -223,7 +232,8 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     if scenario.subject is not None and not folder.section(LIBRARY).get("substitute"):
         wanted, _ = release_artefacts.identify(scenario.subject)
         if all(one.sha256 != wanted.sha256 for one in folder.components()):
-            yield f"--subject was not tested: the scenario uses nothing that {wanted.name} can replace"
+            unused = f"the scenario uses nothing that {wanted.name} can replace"
+            yield f"--subject was not tested: {folder.section('hosts').get('differences') or unused}"
     earlier = adapters.replayed_directory(scenario)
     if earlier is None:
         return

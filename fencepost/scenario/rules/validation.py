@@ -17,6 +17,7 @@ from cluster import log_patterns, places, registry, systems
 from cluster.libraries import adapter_metadata
 from cluster.places.base import Capability
 from cluster.places.simulation_options import DEFAULT_OPTIONS
+from cluster.places.ssh.hosted_service import HostedService
 from cluster.plurals import counted
 from cluster.quantities import NS_PER_MS, format_duration, plain
 from cluster.registry import UnknownNameError
@@ -100,6 +101,7 @@ def _names(scenario: Scenario) -> Iterator[RuleViolation]:
         if folder is not None and (hidden := registry.hidden(scenario.system, folder)) is not None:
             remedy = "modules of different names in the scenarios of one suite"
             yield RuleViolation("system", f"{hidden}, while another module of that name is loaded", remedy)
+        yield from _installation(scenario, system)
         yield from _servers(scenario, system)
         yield from (RuleViolation(*problem) for problem in container_fields.problems(scenario, system))
         yield from _version(scenario, system)
@@ -177,6 +179,15 @@ def _version(scenario: Scenario, system: System) -> Iterator[RuleViolation]:
         yield RuleViolation("version.server", f"{wanted} at the place {scenario.place}", form, ("place",))
     elif (oldest := version_selection.oldest_if_too_old(system, wanted)) is not None:
         yield RuleViolation("version.server", wanted, f"{scenario.system} {oldest} or later")
+
+
+def _installation(scenario: Scenario, system: object) -> Iterator[RuleViolation]:
+    if not scenario.on_hosts:
+        return
+    try:
+        HostedService.of(system)
+    except UnknownNameError as problem:
+        yield RuleViolation("system", str(problem), "a system module as described in `fencepost docs ssh`")
 
 
 def _library(scenario: Scenario) -> Iterator[RuleViolation]:

@@ -42,6 +42,7 @@ class Single(Server):
 
 class Replicated(Single):
     node_counts = NodeCounts(5, least=3)
+    tells_addresses = True
 """
 ADAPTER = """
 import socket, time, uuid
@@ -125,6 +126,27 @@ def test_a_cluster_on_hosts_gets_the_cases_and_the_search_of_a_users_own_service
     assert with_root > without
     assert left_out >= with_root - without
     assert always_left_out == planned(dict.fromkeys(SHAPING, NO_PROXY))[1] == set(), "no audit could pass"
+
+
+@pytest.mark.parametrize(
+    ("setting", "fault", "expected"),
+    [
+        ("systemd_unit = 'kv@1.service'", "kill", Exit.VALID),
+        ("run_as = 'kv'", "delay, delay: 9ms", Exit.VALID),
+        ("systemd_unit = 'kv'", "delay, delay: 9ms", Exit.BAD_INPUT),
+        ("systemd_unit = '*'", "kill", Exit.BAD_INPUT),
+        ("systemd_unit = run_as = 'kv'", "kill", Exit.BAD_INPUT),
+        ("release_files = '/etc/kv'", "kill", Exit.BAD_INPUT),
+        ("port_numbers = {'main': '80'}", "kill", Exit.BAD_INPUT),
+    ],
+)
+def test_an_installation_is_validated_before_any_host_is_touched(setting, fault, expected):
+    Path("hosted_system.py").write_text(f"{SYSTEM}    {setting}\n")
+    head = "library: lock\nsystem: hosted_system:Replicated\nplace: ssh\nhosts: lab.yaml\n"
+    faults = f"nemesis: [{{fault: {fault}, target: n1, at: 1s, for: 1s}}]"
+    Path("t.yaml").write_text(head + Path("s.yaml").read_text() + faults)
+    done = typed.fencepost("validate", "t.yaml")
+    assert done.returncode == expected, done
 
 
 def test_hosts_move_the_entries_of_a_suite_that_name_no_other_place():

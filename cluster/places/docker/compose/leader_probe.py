@@ -1,8 +1,6 @@
 """Finds the leader among a user's containers with their `leader:` probe, which asks each node whether it leads.
 
-Unless its pattern has a group named `term`, the probe reports no terms, so they are counted here: one begins when a
-node starts to claim leadership. A deposed leader that has not noticed yet keeps its older term, and so loses to its
-successor.
+Unless its pattern has a group named `term`, the probe reports no terms, so they are counted.
 """
 
 from __future__ import annotations
@@ -13,6 +11,7 @@ from collections.abc import Mapping
 from cluster.container_spec import Probe
 from cluster.places.docker.compose.probe_runner import Execute, ProbeRunner
 from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
+from cluster.systems.counted_terms import TermCounter
 
 #: Starting a process in a container is expensive, so a command's answer is reused for this long.
 COMMAND_FRESH_S = 1.0
@@ -30,10 +29,7 @@ class LeaderTracker:
     def __init__(self, probe: Probe, system: System, execute: Execute) -> None:
         self.probe = probe
         self._runner = ProbeRunner(probe, system, execute, COMMAND_FRESH_S)
-        self._term = 0
-        #: The term of each node whose latest answer was that it leads.
-        self._claims: dict[str, int] = {}
-        self._silent: set[str] = set()
+        self._terms = TermCounter()
         #: The latest answer of each node, for a probe that finds no leader.
         self._answers: dict[str, str] = {}
 
@@ -42,30 +38,21 @@ class LeaderTracker:
         try:
             found, description = await self._runner.ask(node, address, timeout)
         except NodeUnreachable:
-            self._silent.add(node)
+            self._terms.silent(node)
             self._answers.setdefault(node, "got no answer")
             raise
-        self._silent.discard(node)
         self._answers[node] = description
-        if found is None:
-            self._claims.pop(node, None)
-        elif re.fullmatch("[0-9]{1,18}", term := found.groupdict().get("term") or ""):
-            self._term = max(self._term, int(term), 1)
+        if found is not None and re.fullmatch("[0-9]{1,18}", term := found.groupdict().get("term") or ""):
+            self._terms.latest = max(self._terms.latest, int(term), 1)
             return NodeStatus(node, 0, int(term), True, None)
-        elif node not in self._claims or self._has_outlasted_successor(node):
-            self._claims[node] = self._term = self._term + 1
-        return NodeStatus(node, 0, self._claims.get(node, 0), node in self._claims, None, term_is_counted=True)
+        leads = found is not None
+        return NodeStatus(node, 0, self._terms.answered(node, leads=leads), leads, None, term_is_counted=True)
 
     def problem(self) -> str | None:
         """Describe a probe that was used but never found a leader, which suggests a mistake in it; else None."""
-        if self._term or not self._answers:
+        if self._terms.latest or not self._answers:
             return None
         return f"the `leader` probe never found a leader: {by_node(self._answers)}"
-
-    def _has_outlasted_successor(self, node: str) -> bool:
-        """Return whether the node was replaced, but its successor no longer claims to lead."""
-        claimed = (term for other, term in self._claims.items() if other not in self._silent)
-        return self._claims[node] < self._term and self._term not in claimed
 
     def close(self) -> None:
         self._runner.close()

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import pairwise
 
 from cluster.container_spec import split_reference
 from cluster.places.docker.compose import images
@@ -52,20 +53,25 @@ def stem_of(name: str) -> tuple[str, ...]:
 
 def program_of(name: str, service: Document, system: str) -> tuple[str, ...]:
     """Return the words that identify what the service runs; () for what its image usually runs."""
-    if not (line := main_command(service)):
-        return ()
+    line = main_command(service) or ["", *command_line(service)]
     first, rest = line[0].rpartition("/")[2], line[1:]
     if _INTERPRETER.fullmatch(first):
         script = next((word for word in rest if not word.startswith("-")), first)
         words = words_of(script.rpartition("/")[2])
-    else:  # with its subcommand
-        words = words_of(
-            " ".join([first, *(one for one in rest[:1] if re.fullmatch("[a-z]{2,}", one) and one != name)])
-        )
+    else:
+        words = words_of(f"{first} {_subcommand(rest, name)}")
     usual = {*family_of(system), *words_of(image_name_of(service))}
     return tuple(
         word for word in words if word not in _MEMBER_WORDS and usual.isdisjoint((word, word.removesuffix("d")))
     )
+
+
+def _subcommand(arguments: Sequence[str], name: str) -> str:
+    """Return the word that follows the leading options, or "". A word right after `--option` counts as its value."""
+    for before, word in pairwise(["", *arguments]):
+        if not word.startswith("-") and not re.fullmatch("-[^=]+", before):
+            return word if re.fullmatch("[a-z][a-z0-9]+", word) and word != name else ""
+    return ""
 
 
 def main_command(service: Document) -> list[str]:

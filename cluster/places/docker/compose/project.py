@@ -181,7 +181,8 @@ def _which_nodes(services: Mapping[str, Document], system: str) -> str:
         candidates.append(f"[{', '.join(group)}]" + (f" ({'; '.join(facts)})" if facts else ""))
     first = [services[name] for name in groups[0]]
     certain = system != "tcp" or all(ports.infer(one, images.exposed_ports(one) or (), None) for one in first)
-    port = "" if certain else f", port: {min(ports.candidates(first), default='PORT')}"
+    shared = set.intersection(*(ports.candidates([one]) for one in first))
+    port = "" if certain else f", port: {min(shared, default='PORT')}"
     example = f"compose: {{file: FILE, services: [{', '.join(groups[0])}]{port}}}"
     asked = "`services` must say which are the lock servers" + ("" if certain else ", and `port` where clients connect")
     return f"{asked}, as in `{example}`. The candidates are {', '.join(candidates)}"

@@ -42,12 +42,33 @@ def test_a_release_is_its_version_and_the_files_that_its_script_starts(release, 
     assert script.program(str(tmp_path / "absent"), []) is None
 
 
-def test_an_artefact_is_installed_only_if_all_its_files_are(release, tmp_path):
-    digests = {name: code_identity.digest(tmp_path / name) for name in ("bin/serve", "server.jar")}
-    assert script.has(str(release), digests)
-    assert script.has(str(release), {"server-1.0.jar": digests["server.jar"]})
-    assert not script.has(str(release), digests | {"server.jar": "0" * 64})
-    assert not script.has(str(release), {"server.jar": "0" * 64})
+def test_an_artefact_is_installed_only_if_the_files_are_exactly_its_own(release, tmp_path):
+    def differences(artefact, *patterns):
+        return [
+            line.split()[0].removeprefix(f"{tmp_path}/") for line in script.compare(str(release), artefact, patterns)
+        ]
+
+    digests = {name: code_identity.digest(tmp_path / name) for name in ("bin/serve", "server.jar", "out", "unnamed")}
+    (tmp_path / "server.log").touch()
+    assert differences(digests) == differences(digests["server.jar"]) == []
+    assert differences(digests | {"server.jar": "0" * 64}) == ["server.jar"]
+    assert differences("0" * 64)
+    (tmp_path / "node_modules").mkdir()
+    (tmp_path / "node_modules/old.js").touch()
+    assert differences(digests) == differences(digests, f"{tmp_path}/node_*") == ["node_modules/old.js"]
+    assert differences(digests, f"{tmp_path}/bin") == []
+
+
+def test_listed_files_belong_to_a_release_and_may_differ_between_hosts(release, tmp_path):
+    old = script.release_digest("", str(tmp_path))
+    (tmp_path / "unnamed").write_text("2")
+    new = script.release_digest("", str(tmp_path))
+    programs = dict.fromkeys(("n1", "n2"), identity(release))
+    before, after = (Installation("lock", programs, {"n1": old, "n2": one}) for one in (old, new))
+    assert not after.is_mixed
+    assert not after.subject().same_code(before.subject())
+    with pytest.raises(SystemExit, match="absent"):
+        script.release_digest("", f"{tmp_path}/absent")
 
 
 def test_hosts_with_different_releases_are_neither_of_them():
@@ -59,14 +80,16 @@ def test_hosts_with_different_releases_are_neither_of_them():
     assert not mixed.subject().same_code(same.subject())
 
 
-def test_a_turn_passes_on_when_its_holder_leaves():
-    def ask():
-        command = [sys.executable, "-IS", script.__file__, "turn", str(100_000 + os.getpid())]
+def test_a_turn_outlasts_its_connection_and_passes_on_when_it_is_released():
+    def ask(token):
+        command = [sys.executable, "-IS", script.__file__, "turn", f"test{os.getpid()}", f"{token}{os.getpid()}"]
         return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    with ask() as first:
+    with ask("first") as first:
         assert first.stdout.readline().strip() == script.TAKEN
-        with ask() as second:
+        first.stdin.close()
+        with ask("second") as second, ask("first") as again:
             assert second.stdout.readline().strip() == script.WAITING
-            first.stdin.close()
+            assert again.communicate(script.RELEASE.decode())[0].strip() == script.TAKEN
             assert second.stdout.readline().strip() == script.TAKEN
+            second.stdin.write(script.RELEASE.decode())

@@ -198,3 +198,17 @@ def test_a_client_is_no_node_whatever_its_name(system, servers, client, role, na
     nodes, rest = tiers.of(document["services"], project.node_services(document, (), system), system)
     assert (nodes.services, rest.services) == (tuple(yaml.safe_load(servers)), (name,))
     assert role in (None, rest.role)
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "count"),
+    [
+        ("-v=4 vote -port=7000", "-v=4 s3 -port=6000", 2),
+        ("store --log debug vote", "store --log debug gateway", 2),
+        ("-v=4 vote", "vote", 1),
+        ("--name left", "--name right", 1),
+    ],
+)
+def test_a_subcommand_after_options_tells_programs_apart(one: str, other: str, count: int) -> None:
+    services = {"east": {"image": "store", "command": one}, "west": {"image": "store", "command": other}}
+    assert len(tiers.groups(services, "tcp")) == count
