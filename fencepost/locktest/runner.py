@@ -24,10 +24,10 @@ from fencepost.atomic_files import is_unwritable, unwritable, write_text
 from fencepost.console.progress import Status, shown
 from fencepost.diagnosis import client_traces
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import bug_stories, strategies
+from fencepost.locktest import bug_stories
+from fencepost.locktest.campaign import Campaign, heading
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.checkpoints import Checkpoints, FileBugs
-from fencepost.locktest.clusters import worker
 from fencepost.locktest.judging import confirmation
 from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
@@ -36,7 +36,6 @@ from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results import bug_entries, html_report, summary
 from fencepost.locktest.running import case_directories, kept_data
 from fencepost.locktest.running.case_executor import logged
-from fencepost.locktest.strategies import Context, Strategy
 from fencepost.output import terminal
 from fencepost.remote.sessions import SILENCE_S_MAX, DaskWorkers
 from fencepost.replays.reduction.stored import BUDGET_S, applies_to
@@ -54,7 +53,6 @@ from fencepost.scenario.writer import dump_repro
 from fencepost.store import disk_space, layout
 from fencepost.terminal_escaping import indented
 from fencepost.worker_pools import DaskPool, EngineError
-from fencepost.workers.local import LocalWorkers
 
 #: A case has about 50 open files and sockets.
 OPEN_FILES = 16_384
@@ -87,9 +85,8 @@ def run(
     if dask is not None and subject.base.on_hosts:
         raise UserError("--engine does not apply to SSH hosts, which carry one cluster at a time")
 
-    strategy_type = strategies.choose(subject)
-    if (heading := strategy_type.heading(subject)) is not None:
-        console.print(Text(indented(heading)), soft_wrap=True)
+    if (line := heading(subject)) is not None:
+        console.print(Text(indented(line)), soft_wrap=True)
 
     def work() -> tuple[LockTestResult, Outcome]:
         try:
@@ -101,10 +98,9 @@ def run(
             raise UserError(str(problem)) from problem
         if workers is not None:
             workers.store = folder.path
-        context = Context(folder, time.monotonic(), jobs, workers)
         checkpoints = Checkpoints(scenario, folder, file_bugs)
-        strategy = strategy_type(subject, context)
-        test = _Test(strategy, context, tolerance or Tolerance(), checkpoints, exit_first=exit_first)
+        campaign = Campaign(subject, folder, jobs, workers)
+        test = _Test(campaign, tolerance or Tolerance(), checkpoints, exit_first=exit_first)
         test.interrupts.first = interrupted
         with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
             end_with_caller()
@@ -159,24 +155,21 @@ def _prepare(base: Scenario, console: Console, turn: contextlib.ExitStack) -> st
 
 
 class _Test:
-    """Drives a strategy, shows its bugs as they are confirmed, and writes its result."""
+    """Drives a campaign, shows its bugs as they are confirmed, and writes its result."""
 
-    def __init__(
-        self, strategy: Strategy, context: Context, tolerance: Tolerance, checkpoints: Checkpoints, *, exit_first: bool
-    ) -> None:
+    def __init__(self, campaign: Campaign, tolerance: Tolerance, checkpoints: Checkpoints, *, exit_first: bool) -> None:
         self.checkpoints = checkpoints
         self.interrupts = Interrupts()
-        self.progress = strategy.progress
-        self._strategy = strategy
-        self._context = context
-        self._state = strategy.state
+        self.progress = campaign.progress
+        self._campaign = campaign
+        self._state = campaign.state
         self._tolerance = tolerance
-        self._exit_first = exit_first or strategy.stops_at_first_bug
+        self._exit_first = exit_first or campaign.stops_at_first_bug
         #: The reasons why the test ended early or is incomplete.
         self._ended: list[tuple[Exit, str]] = []
         #: The message about a full disk, if that ended the test.
         self.shortage: str | None = None
-        self._stories = bug_stories.BugStories(strategy.subject, context.folder, context.jobs)
+        self._stories = bug_stories.BugStories(campaign.subject, campaign.folder, campaign.jobs)
         #: When the stories must end, and the timeout of the cases, which end sooner if stories follow.
         self._deadline_s = self._state.agenda.deadline_s
         self._timeout: asyncio.Timeout | None = None
@@ -191,10 +184,10 @@ class _Test:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
             if not (interrupts.first or self.shortage or self._ended):
-                self._ended.append((Exit.UNKNOWN, self._strategy.stop_reason))
+                self._ended.append((Exit.UNKNOWN, self._campaign.stop_reason))
         except* Exception as problems:
             failure = logged(problems, "the test")
-            self.shortage = self.shortage or disk_space.shortage_in(problems, self._context.folder.path)
+            self.shortage = self.shortage or disk_space.shortage_in(problems, self._campaign.folder.path)
             if not self.shortage:
                 self._ended.append((Exit.HARNESS, f"Fencepost failed: {failure}"))
         finally:
@@ -207,7 +200,7 @@ class _Test:
         if not self._state.agenda.complete and not ended_for_a_reason:
             self._ended.append((Exit.COVERAGE, "the time was up before the lock's requests had been recorded"))
         # The runs that met a full disk have incomplete histories, and their nodes may have failed because of it.
-        self._ended += self._strategy.conclude(hurried=interrupts.hurried or bool(self.shortage))
+        self._ended += self._campaign.conclude(hurried=interrupts.hurried or bool(self.shortage))
 
     async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
         """Print forecasts, and store and print each new bug. Cancel `work` if it cannot or need not go on."""
@@ -219,10 +212,10 @@ class _Test:
             await asyncio.sleep(summary.LIVE_INTERVAL_S)
             if work.cancelling():
                 self.progress.doing = "stopping the clients and servers"
-            elif shortage := await asyncio.to_thread(disk_space.shortage, self._context.folder.path):
+            elif shortage := await asyncio.to_thread(disk_space.shortage, self._campaign.folder.path):
                 self.shortage = shortage
                 work.cancel()
-            elif lost := host_turn.lost(self._strategy.subject.base):
+            elif lost := host_turn.lost(self._campaign.subject.base):
                 self._ended.append((Exit.HARNESS, f"{lost}; once it is back, `fencepost heal` cleans it"))
                 work.cancel()
             elif forecast := self.progress.forecast():
@@ -237,7 +230,7 @@ class _Test:
             so_far = await self._result_with_only(causes)
             if self.checkpoints.is_due(so_far):
                 with contextlib.suppress(OSError):  # the next round notices a full disk
-                    replayable = self._strategy.replayable(so_far, self.checkpoints.scenario)
+                    replayable = self._campaign.replayable(so_far, self.checkpoints.scenario)
                     await asyncio.to_thread(self.checkpoints.store, replayable)
             for failure in so_far.failures:
                 ids = {part.id for part in failure.parts}
@@ -264,17 +257,17 @@ class _Test:
         """Find the stories of a cluster's bugs in the time that is left. The bugs are stored first."""
         log = self._state.log
         on_cluster = any(run.causes and applies_to(run.attempt.outcome.scenario) for run in log.runs)
-        if self.interrupts.first or self.shortage or host_turn.lost(self._strategy.subject.base) or not on_cluster:
+        if self.interrupts.first or self.shortage or host_turn.lost(self._campaign.subject.base) or not on_cluster:
             return
         so_far = self._summarize(self._state)
-        self.checkpoints.store(self._strategy.replayable(so_far, self.checkpoints.scenario), even_if_known=True)
+        self.checkpoints.store(self._campaign.replayable(so_far, self.checkpoints.scenario), even_if_known=True)
         self._stories.findings = self.checkpoints.findings
         wanted = self._stories.wanted(so_far, log, self.checkpoints.known)
         with self.progress.narrated("trying short stories"):
             self._stories.find(
                 wanted, self._deadline_s, self.interrupts, lambda line: console.print(Text(indented(line)))
             )
-        if shortage := disk_space.shortage(self._context.folder.path):
+        if shortage := disk_space.shortage(self._campaign.folder.path):
             self.shortage = shortage
             self._ended.append((Exit.HARNESS, shortage))
 
@@ -287,33 +280,30 @@ class _Test:
 
     async def _cases(self) -> None:
         """Run the cases until they are done, or the time is up."""
-        context = self._context
         # Otherwise the first verdict would wait for this import, and every other case waits for that verdict.
         asyncio.get_running_loop().run_in_executor(None, importlib.import_module, "networkx")
-        with contextlib.closing(LocalWorkers(one_lock=True)) as local:
-            worker.source.set(context.dask or local)
-            async with (
-                _within(self._state.agenda.spare_s) as self._timeout,
-                shared_launcher(fork=self._strategy.subject.forks, cover=True),
-            ):
-                await self._strategy.run()
+        async with (
+            _within(self._state.agenda.spare_s) as self._timeout,
+            shared_launcher(fork=self._campaign.subject.forks, cover=True),
+        ):
+            await self._campaign.run()
 
     def _summarize(self, state: LockTestState) -> LockTestResult:
-        subject = self._strategy.subject
+        subject = self._campaign.subject
         base = subject.base
         own = ", ".join(base.node_names()) if base.system == systems.GENERIC else base.system
-        server = self._strategy.server or own
-        seconds = time.monotonic() - self._context.began_s
-        return state.summarize(subject, self._context.folder.path, server, seconds, self._ended, self._tolerance)
+        server = self._campaign.server or own
+        seconds = time.monotonic() - self._campaign.began_s
+        return state.summarize(subject, self._campaign.folder.path, server, seconds, self._ended, self._tolerance)
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
         self.checkpoints.close()
         log = self._state.log
-        folder = self._context.folder
+        folder = self._campaign.folder
         signal = self.interrupts.first
         if signal:
             self._ended.append((Exit.UNKNOWN, f"{signal} ended the test early"))
-        done = self._strategy.completed(self._summarize(self._state), scenario)
+        done = self._campaign.completed(self._summarize(self._state), scenario)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         bug_entries.store(done, folder.path)
         if (retold := self._stories.applied_to(done)) != done:  # the original runs keep their own entries
@@ -343,7 +333,7 @@ class _Test:
         done = self._summarize(self._state)
         if not done.failures:
             raise UserError(problem)
-        return done, Outcome(scenario, self._context.folder, merged(done, []), interrupted=self.interrupts.first)
+        return done, Outcome(scenario, self._campaign.folder, merged(done, []), interrupted=self.interrupts.first)
 
 
 def _show_unconfirmed(log: RunLog, announced: set[str], console: Console) -> None:

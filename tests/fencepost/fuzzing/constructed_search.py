@@ -8,7 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
-from fencepost.locktest import runner, strategies
+from fencepost.locktest import campaign, runner
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.periods import periods
@@ -53,7 +53,7 @@ def searching(started, kinds):
     service = mock.Mock(notices=[], system=mock.Mock(tokens_span_keys=False))
     with (
         mock.patch.object(runner, "_prepare", return_value=None),
-        mock.patch.object(strategies, "Service", return_value=service),
+        mock.patch.object(campaign, "Service", return_value=service),
         mock.patch.object(case_directories, "record_subject", lambda _, folder, __: folder.code.mkdir()),
         mock.patch.object(worker, "started", started),
         mock.patch.object(Plan, "no_disks", None),

@@ -27,7 +27,7 @@ from unittest import mock
 import msgspec
 
 from fencepost.atomic_files import document
-from fencepost.locktest import runner, strategies
+from fencepost.locktest import campaign, runner
 from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan
@@ -148,8 +148,8 @@ def replaying(runs):
     patches = (
         mock.patch.object(runner, "_prepare", return_value=None),
         mock.patch.object(userns_fork, "is_needed", return_value=False),
-        mock.patch.object(strategies, "Service", return_value=server),
-        mock.patch.object(strategies, "started", return_value=contextlib.nullcontext(server)),
+        mock.patch.object(campaign, "Service", return_value=server),
+        mock.patch.object(campaign, "started", return_value=contextlib.nullcontext(server)),
         mock.patch.object(worker, "started", return_value=contextlib.nullcontext(cluster)),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),

@@ -4,14 +4,13 @@ import asyncio
 import contextlib
 import io
 import re
-import time
 from types import SimpleNamespace
 
 import pytest
 from rich.console import Console
 
 from fencepost.exits import Exit
-from fencepost.locktest import runner, strategies
+from fencepost.locktest import campaign, runner
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.planning import request_plan
 from fencepost.run_folder import RunFolder
@@ -49,18 +48,17 @@ def whole_test(tmp_path, monkeypatch):
         async def nothing(*_, **__):
             yield SimpleNamespace(serving="redis")
 
-        for module, name in ((strategies, "started"), (runner, "shared_launcher"), (request_plan, "shared_launcher")):
+        for module, name in ((campaign, "started"), (runner, "shared_launcher"), (request_plan, "shared_launcher")):
             monkeypatch.setattr(module, name, nothing)
-        monkeypatch.setattr(strategies.case_directories, "record_subject", lambda *_: None)
-        monkeypatch.setattr(strategies, "CountingExecutor", lambda *_: Hanging(tmp_path, histories, ()))
+        monkeypatch.setattr(campaign.case_directories, "record_subject", lambda *_: None)
+        monkeypatch.setattr(campaign, "CountingExecutor", lambda *_: Hanging(tmp_path, histories, ()))
         monkeypatch.setattr(runner.terminal, "LIVE_INTERVAL_S", 0.001)
-        context = strategies.Context(RunFolder(tmp_path), time.monotonic(), jobs=500)
-        strategy = strategies.ScriptedCases(subject(("release.", "combined.")), context)
-        checkpoints = runner.Checkpoints(strategy.subject.base, context.folder)
-        test = runner._Test(strategy, context, tolerance or Tolerance(), checkpoints, exit_first=exit_first)
+        cases = campaign.Campaign(subject(("release.", "combined.")), RunFolder(tmp_path), jobs=500)
+        checkpoints = runner.Checkpoints(cases.subject.base, cases.folder)
+        test = runner._Test(cases, tolerance or Tolerance(), checkpoints, exit_first=exit_first)
         monkeypatch.setattr(asyncio, "timeout", lambda delay: limits.append(timeout(delay)) or limits[-1])
         await test.run(console)
-        return test._summarize(strategy.state), console.file.getvalue(), lines
+        return test._summarize(cases.state), console.file.getvalue(), lines
 
     return run
 
