@@ -25,7 +25,7 @@ class Engine(Enum):
     CLUSTER_SEARCH = "cluster search"
     #: `fencepost.locktest.sequences`: the cases of `test`, then random sequences of actions, on one shared server.
     LIBRARY_SEARCH = "library search"
-    #: `fencepost.fuzzing.per_seed`: a whole run for each seed, in the places that cannot keep a server between runs.
+    #: `fencepost.suites.per_seed`: a whole run for each seed, in the places that cannot keep a server between runs.
     PER_SEED = "one run per seed"
 
 

@@ -23,6 +23,7 @@ from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.neighbour_cases import BESIDE_OTHERS
 from fencepost.locktest.cases.requirements import LASTING
 from fencepost.locktest.judging import doubts, root_causes
+from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.results.lock_test import State
 
@@ -51,6 +52,15 @@ def confirming_run(log: RunLog, cause: Cause) -> Run | None:
         if same_claim and _was_meant_for(run, cause):
             return run
     return None
+
+
+def repeated_by(log: RunLog, attempt: Attempt, causes: Collection[Cause]) -> Cause | None:
+    """Return a known symptom that a search's new run repeats on another cluster, preferably an unconfirmed one."""
+    if attempt.error:  # an unhealed fault explains any symptom
+        return None
+    known = by_cause(log)
+    repeated = (cause for cause in causes if cause in known and not cause.proves_itself)
+    return min(repeated, key=lambda cause: is_confirmed(log, cause), default=None)
 
 
 def _was_meant_for(run: Run, cause: Cause) -> bool:

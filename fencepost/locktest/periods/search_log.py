@@ -10,7 +10,7 @@ from __future__ import annotations
 import shutil
 import time
 from collections import Counter
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Hashable, Sequence
 from pathlib import Path
 
 from checker import Finding
@@ -109,9 +109,8 @@ class SearchLog:
         causes = root_causes.in_search(attempt, used_cluster=bool(earlier))
         causes = {self._by_diagnosis(cause, attempt, finding): finding for cause, finding in causes.items()}
         known = confirmation.by_cause(log)
-        repeated = _repeated(attempt, causes, known)
-        unconfirmed = [cause for cause in repeated if not confirmation.is_confirmed(log, cause)]
-        run = Run(attempt, causes, confirms=next(iter(unconfirmed or repeated), None))
+        run = Run(attempt, causes, confirmation.repeated_by(log, attempt, causes))
+        unconfirmed = run.confirms is not None and not confirmation.is_confirmed(log, run.confirms)
 
         def suspects(claim: str) -> list[str]:
             return kinds_until(attempt, earlier, first_shown_s(attempt, claim))
@@ -156,13 +155,6 @@ class SearchLog:
 
     def has_unconfirmed(self) -> bool:
         return not self.reductions.keys() <= self.confirmed
-
-
-def _repeated(attempt: Attempt, causes: Collection[Cause], known: Collection[Cause]) -> list[Cause]:
-    """Return the symptoms that a period repeats. A cluster gets no period after a violation, so it is another one."""
-    if attempt.error:  # an unhealed fault explains any symptom
-        return []
-    return [cause for cause in causes if cause in known and not cause.proves_itself]
 
 
 def _key(cause: Cause) -> SearchKey:

@@ -12,7 +12,6 @@ from bench import libraries as bench
 from checker.faults.exemptions import STARVATION
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 from fencepost.findings_page.facts import FIELD
-from fencepost.fuzzing import per_seed
 from fencepost.fuzzing.simulated.fuzz import JobResult
 from fencepost.locktest import seeded_runs
 from fencepost.run_folder import RunFolder
@@ -22,7 +21,7 @@ from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
-from fencepost.suites import entry_runner
+from fencepost.suites import entry_runner, per_seed
 from fencepost.suites.planning import Job
 
 ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
@@ -51,10 +50,12 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
 
     def entry(job: Job) -> Entry:
         verdict = "invalid" if job.entry.load().seed == 1 else "valid"
-        results = {"claims": {"fencing": {"verdict": verdict}, "told": {"verdict": "unknown"}}}
+        claims = {"fencing": {"verdict": verdict, "findings": [{"verdict": verdict}]}, "told": {"verdict": "unknown"}}
+        results = {"claims": claims, "run": {"folder": "run"}}
         return Entry(job.entry.file, scenario.name, Status.PASSED, results=results)
 
     monkeypatch.setattr(per_seed.parallel_runs, "run", run)
+    monkeypatch.setattr("checker.read", lambda _: None)
 
     def searched(*, keep_going: bool, for_s: float | None = None) -> list[tuple[int, tuple[str, ...]]]:
         found = []

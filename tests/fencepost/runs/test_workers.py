@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import os
 import signal
 import sys
@@ -14,14 +15,15 @@ import pytest
 
 from fencepost import scenario as scenarios
 from fencepost import worker_pools
-from fencepost.exits import UserError
+from fencepost.exits import Exit, UserError
 from fencepost.locktest.clusters import worker
 from fencepost.remote.sessions import DaskWorkers
 from fencepost.workers import warm_process
 from fencepost.workers.calls import Interrupter, LostError
 from fencepost.workers.local import LocalWorkers
 from tests.fencepost import dask_cluster
-from tests.patience import PATIENCE_S
+from tests.fencepost.started import SHORT, finish, nodes_of, start
+from tests.patience import PATIENCE_S, until
 
 ROOT = Path(__file__).parents[3]
 SCENARIO = scenarios.load(ROOT / "workloads" / "scenarios" / "mutex-kills.yaml")
@@ -116,3 +118,20 @@ async def test_a_deadline_does_not_abandon_a_cluster_that_is_cleaning_up(local, 
             loop.call_later(0.2, process.resume)
             deadline.reschedule(loop.time())
     assert (deadline.expired(), process.is_running()) == (True, False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, Exit.UNKNOWN), (signal.SIGKILL, -signal.SIGKILL)])
+def test_the_parallel_runs_of_a_suite_end_with_it_and_are_checked(tmp_path, number, code):
+    def files(name):
+        return list(tmp_path.glob(f"store/short/*/{name}"))
+
+    (tmp_path / "s.yaml").write_text(SHORT.format(limit="10m", long="1s"))
+    suite = start("suite", "s.yaml", "s.yaml", "--jobs=2", cwd=tmp_path)
+    try:
+        until(lambda: sum("invoke" in one.read_text() for one in files("history.jsonl")) == 2, "both run")
+    finally:
+        os.killpg(suite.pid, number)
+    assert finish(suite)[0] == code
+    until(lambda: len(files("results.json")) == 2 and not nodes_of(tmp_path), "both have ended")
+    assert {json.loads(one.read_text())["run"]["interrupted"] for one in files("results.json")} == {"SIGTERM"}

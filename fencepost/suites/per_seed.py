@@ -4,20 +4,27 @@ from __future__ import annotations
 
 import math
 import time
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
+import checker
 from checker.parallel import usable_cpus
-from checker.severity import proves_itself
 from checker.verdict import COVERAGE, Verdict
 from fencepost.fuzzing.simulated.coverage_gaps import RunGaps
 from fencepost.fuzzing.simulated.fuzz import JobResult, Tally
 from fencepost.locktest import seeded_runs
-from fencepost.runs.results.outcome import Status
+from fencepost.locktest.cases.case_scenario import Case, Cause
+from fencepost.locktest.judging import confirmation
+from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.judging.run_log import Run, RunLog
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario
+from fencepost.stored_results import results_of
 from fencepost.suites import parallel_runs
 from fencepost.suites.parallel_runs import WAITING_PER_CORE
 from fencepost.suites.planning import GeneratedEntry as GeneratedEntry
@@ -46,8 +53,8 @@ class Search:
         self._plans = ((scenario, seed) for seed in seeds for scenario in scenarios)
         #: The runs whose violation a slow machine may explain.
         self._repeats: list[Job] = []
-        #: The scenarios and claims of those violations.
-        self._seen_once: set[tuple[str, str]] = set()
+        #: By scenario: the runs with a violation that was not confirmed before them.
+        self._logs = defaultdict[str, RunLog](RunLog)
         self._keep_going = keep_going
         self._for_s = for_s
         #: How long the latest runs took.
@@ -84,21 +91,26 @@ class Search:
         return self.tally
 
     def add(self, job: Job, entry: Entry) -> JobResult:
-        """Count a finished run. A violation that a slow machine may explain counts once another run repeats it."""
+        """Count a finished run."""
         self._durations_s.append(entry.seconds)
         ran = _ran(job, entry)
-        violations = {(ran.scenario, claim) for claim in ran.violated}
-        if any(map(proves_itself, ran.violated)):
-            confirmed = True
-        elif ran.failure is not None:  # a fault that was not healed explains the violation as well
-            confirmed = False
-        else:
-            confirmed = not self._seen_once.isdisjoint(violations)
-            if violations and not confirmed:
-                self._seen_once |= violations
-                self._repeats.append(job)
-        self.tally.add(ran, twice=False, confirmed=confirmed)
+        self.tally.add(ran, twice=False, confirmed=bool(ran.violated) and self._is_confirmed(job, entry))
         return ran
+
+    def _is_confirmed(self, job: Job, entry: Entry) -> bool:
+        """Return whether a run's violation is a failure by the rules of every search. If not, plan its repeat."""
+        assert entry.folder is not None
+        scenario, folder, log = job.entry.load(), RunFolder(entry.folder), self._logs[entry.name]
+        outcome = Outcome(scenario, folder, results_of(entry.results or {}), entry.run.get("failure"))
+        attempt = Attempt(Case(entry.name, entry.name, scenario), outcome, checker.read(folder.history), entry.seconds)
+        causes = {Cause(finding.claim, entry.name): finding for finding in reversed(attempt.violations)}
+        is_confirmed = partial(confirmation.is_confirmed, log)
+        if not all(map(is_confirmed, causes)):
+            log.append(Run(attempt, causes, confirmation.repeated_by(log, attempt, causes)))
+        confirmed = any(map(is_confirmed, causes))
+        if not (confirmed or attempt.error):
+            self._repeats.append(job)
+        return confirmed
 
 
 def _ran(job: Job, entry: Entry) -> JobResult:
