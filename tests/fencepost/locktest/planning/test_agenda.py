@@ -52,7 +52,7 @@ def whole_test(tmp_path, monkeypatch):
             monkeypatch.setattr(module, name, nothing)
         monkeypatch.setattr(campaign.case_directories, "record_subject", lambda *_: None)
         monkeypatch.setattr(campaign, "CountingExecutor", lambda *_: Hanging(tmp_path, histories, ()))
-        monkeypatch.setattr(runner.terminal, "LIVE_INTERVAL_S", 0.001)
+        monkeypatch.setattr(runner.summary, "LIVE_INTERVAL_S", 0.001)
         cases = campaign.Campaign(subject(("release.", "combined.")), RunFolder(tmp_path), jobs=500)
         checkpoints = runner.Checkpoints(cases.subject.base, cases.folder)
         test = runner._Test(cases, tolerance or Tolerance(), checkpoints, exit_first=exit_first)
