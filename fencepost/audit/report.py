@@ -103,7 +103,7 @@ class Audit:
     def _comparison(self) -> Table:
         rows = [["scenario", "change", "violated before", "now", "bugs"]]
         for row in self.rows:
-            bugs = "; ".join(f"{state}: {bug.sentence}" for state, listed in row.bugs.items() for bug in listed)
+            bugs = "; ".join(f"{state}: {bug.entry.sentence}" for state, listed in row.bugs.items() for bug in listed)
             rows.append([row.scenario, row.change, row.before.describe(), row.after.describe(), bugs])
         return Table(f"Compared with {self.baseline}", rows)
 

@@ -106,7 +106,7 @@ def build_image(
         ),
     ] = False,
 ) -> None:
-    """Build the Docker image for nodes, unless it already exists, and tag it as fencepost/lockd.
+    """Build the Docker image for nodes, and tag it fencepost/lockd.
 
     `run --place docker` builds it automatically. The base is an official Python image. If that cannot be pulled, the
     base is built from Debian packages, with a notice.
