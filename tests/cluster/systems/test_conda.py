@@ -250,6 +250,7 @@ async def test_an_apache_zookeeper_on_path_is_preferred_to_debians(tmp_path, mon
 @pytest.mark.slow
 @pytest.mark.parametrize("place", ["local", pytest.param("docker", marks=pytest.mark.containers)])
 @pytest.mark.parametrize(("name", "version"), [("redis", "8.8"), ("postgresql", "18"), ("etcd", "3.4.16")])
+@pytest.mark.exhaustive
 async def test_a_server_from_conda_forge_runs(name, version, place, tmp_path):
     if place == "docker":
         engine()

@@ -18,7 +18,9 @@ import yaml
 
 from cluster import places, systems
 from cluster.places import node_names
+from cluster.places.base import Capability
 from cluster.places.networks import privileges
+from cluster.places.ssh.place import SshPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import NodeUnreachable, client_nodes, packages
 from cluster.systems.server import missing
@@ -30,6 +32,7 @@ from nemesis.faults.clocks import EXACT
 from nemesis.faults.registry import built_in
 from tests import ssh_hosts
 from tests.cluster.systems import server_clocks
+from tests.cluster.systems.serving_checks import check_logs, check_service
 from tests.docker_engine import engine
 from tests.needed import needs
 from tests.patience import PATIENCE_S
@@ -62,6 +65,7 @@ CASES = {
     "s3": Case("s3", server_clocks.http),
     "kubernetes": Case("kubernetes", server_clocks.http, needs_peers=True),
 }
+FROM_DEBIAN = [name for name in CASES if packages(systems.create(name))]
 PLACES = ("local", "docker")
 FAULTS = ("partition", "kill", "pause", "clock", "delay")
 SAMPLE = {("etcd", "local")}
@@ -85,8 +89,10 @@ def cells():
     for system, place in itertools.product(CASES, PLACES):
         marks = [pytest.mark.timeout(1200), *[pytest.mark.slow] * ((system, place) not in SAMPLE)]
         if place == "docker":
-            marks.append(pytest.mark.containers)
+            # Most of the images take minutes to build.
+            marks += [pytest.mark.containers, pytest.mark.release if system == "redis" else pytest.mark.exhaustive]
         else:
+            marks.append(pytest.mark.release)
             marks.append(needs(missing(systems.create(system)) if privileges.held() else "needs root for namespaces"))
         yield pytest.param(system, place, marks=marks, id=f"{system}-{place}")
 
@@ -168,6 +174,8 @@ async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
     service = Service(scenario, RunFolder(folder))
     try:
         await service.start()
+        if system in FROM_DEBIAN and (place == "local" or system == "redis"):
+            await check_service(service.place, tmp_path)
         observer = Observer(service, CASES[system])
         injectors = {injector.kind: injector for injector in built_in(service.place, EXACT)}
         await observer.granted()
@@ -182,6 +190,25 @@ async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
         assert await observer.jumps_ahead() == 0
     finally:
         assert await service.close() == []
+    if place == "local":
+        check_logs(service.place, folder)
+
+
+@pytest.mark.slow
+@pytest.mark.containers
+@pytest.mark.exhaustive  # their image takes minutes to build
+@pytest.mark.parametrize("system", FROM_DEBIAN)
+async def test_a_server_serves_over_ssh(system, tmp_path):
+    nodes = node_names(systems.default_nodes(system))
+    with ssh_hosts.lab(tmp_path / "lab", len(nodes), servers=system != "redis") as lab:
+        place = SshPlace(systems.create(system), nodes, tmp_path / "run", hosts=lab.hosts)
+        place.equip([Capability.CUT_LINKS])
+        await place.start()
+        try:
+            await check_service(place, tmp_path)
+        finally:
+            await place.close()
+        assert lab.all_left() == []
 
 
 def test_every_shipped_server_is_covered():
