@@ -1,15 +1,16 @@
 # make demo   five real lock nodes under chaos, a checked verdict, a report (no root, no Docker)
-# make test   the tests that CI runs
+# make test   the quick tests
 # See README.md for the rest.
 
 PYTHON ?= python3
 BIN := .venv/bin
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
+RELEASE = $(BIN)/python -m tests.release $(PARTS) $(if $(SEED),--seed=$(SEED)) $(if $(FRESH),--fresh)
 
 # Let Python cache bytecode: each node and command is a process, and takes twice as long to start without it.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-fast test-properties test-slow test-changed test-all needs lint docs bench lock lowest clean
+.PHONY: demo test test-fast test-properties decisions release test-all needs lint docs bench lock lowest clean
 
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
@@ -17,7 +18,7 @@ demo: .venv/runtime
 # Tests mostly wait, so many run in parallel (tests/conftest.py groups those that must share a worker).
 test: needs
 	$(BIN)/python -m pytest -rfEs -m "not slow" --numprocesses 5 --dist loadgroup --no-loadscope-reorder \
-	  --cpu-times=build/cpu-times/test.tsv
+	  --cpu-times=build/cpu-times/test.tsv $(OPTIONS)
 
 # The tests that need no servers, containers or browser; tests/fast lists them as pytest arguments.
 test-fast: .venv/development
@@ -31,18 +32,18 @@ test-properties: .venv/development
 	  { echo "Repeat all with: make test-properties SEED=$$seed"; \
 	    echo "Repeat one with: $(BIN)/python -m pytest --hypothesis-seed=$$seed FILE::TEST"; exit 1; }
 
-# The slow tests of one area; CONTRIBUTING.md lists the groups.
-test-slow: needs
-	@test ! -e "tests/$(GROUP)/needs" || tests/install-needs "$(GROUP)/needs"
-	$(BIN)/python -m pytest -rfEs --slow-group="$(GROUP)" --numprocesses 3 --dist worksteal \
-	  --cpu-times="build/cpu-times/$(GROUP).tsv"
+# Rewrites tests/decisions.txt, for all recordings or those in NAMES.
+decisions: .venv/development
+	set -f; $(BIN)/python -m tests.decisions --write $(NAMES)
 
-# The slow groups that test the files changed since BASE.
-test-changed: .venv/development
-	$(BIN)/python -m tests.changed_groups --base="$(BASE)"
+# Everything that a release must pass, or only its PARTS. It resumes at its failures, unless FRESH is set.
+release: needs
+	$(RELEASE)
 
+# The same without sampling.
 test-all: needs
-	$(BIN)/python -m pytest
+	@tests/install-needs emulated/needs
+	$(RELEASE) --whole
 
 needs: .venv/development
 	@tests/install-needs

@@ -4,18 +4,17 @@ bench, docs        benchmarks print what they say; commands, examples and tables
 compatibility      what earlier releases stored, and what was written against them
 emulated           fault mechanisms in an emulated arm64 machine with cgroup v2
 fuzz               random input for whatever reads bytes from outside; `corpus` has what was found
+release            `make release`: its parts, its samples, and how it resumes
+test_decisions     every recording keeps its decisions and its released IDs, and its entries are true
 test_layout        this map, and the rule on imports below
 test_seeds         property tests draw the same examples in every run
-test_slow_groups   every slow test is in a group
 
 What several suites use lies here at the top:
 
 conftest           what holds for all tests
 decisions          what the rules decide about each recording; compares or rewrites `decisions.txt`
 fast               the tests that need no servers, containers or browser, as pytest arguments
-slow_groups        the slow tests by area
 sampling           runs the first parameters of a test in `make test`, and the rest as slow tests
-changed_groups     runs the groups that changed files select; `test_changed_groups` tests it
 cpu_times          records the CPU seconds of each test; `test_cpu_times` tests it
 needs              the Debian packages that tests need; `install-needs` brings them
 needed             marks for what a machine may lack

@@ -7,15 +7,13 @@ import fcntl
 import gc
 import os
 import signal
-from collections.abc import Generator
-from pathlib import Path
+from collections.abc import Callable, Generator
+from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.slow_groups import GROUPS, group_of, may_contain
-
-pytest_plugins = ["tests.cpu_times"]
+pytest_plugins = ["tests.cpu_times", "tests.release.selection"]
 
 # Otherwise the histories of a suite would depend on the date.
 os.environ["FENCEPOST_SUITE_SEED"] = "0"
@@ -58,8 +56,14 @@ def compose_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cluster.places.docker.compose.compose_cli.resolve", resolve_once)
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--slow-group", choices=list(GROUPS), help="run only the slow tests of this area")
+@pytest.fixture(scope="session")
+def result_of(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Callable[[str], Any]:
+    """A function that returns a recording's result. All tests and workers share one replay, and its directory."""
+    from tests.fencepost.locktest.replay import replayed_once
+
+    own = tmp_path_factory.getbasetemp()
+    shared = own.parent if hasattr(request.config, "workerinput") else own
+    return lambda name: replayed_once(name, shared / "recordings")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -87,28 +91,15 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
         return (yield)
 
 
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Spare each worker of a slow group the import of all other tests."""
-    if (group := config.getoption("--slow-group")) and collection_path.match("test_*.py"):
-        return None if may_contain(group, collection_path.relative_to(config.rootpath).as_posix()) else True
-    return None
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Select a group of slow tests, and say which tests share a worker under `--dist loadgroup`.
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Say which tests share a worker under `--dist loadgroup`.
 
     A file's tests stay together, and so do those with containers, which come first because they take longest. Any of
     those may be the one that has to build an image.
     """
-    if group := config.getoption("--slow-group"):
-        chosen = {item for item in items if item.get_closest_marker("slow") and group_of(item.nodeid) == group}
-        config.hook.pytest_deselected(items=[item for item in items if item not in chosen])
-        items[:] = [item for item in items if item in chosen]
     for item in items:
         contained = item.get_closest_marker("containers") is not None
-        # Test hosts have their own records, so `fencepost clean` in another test leaves them alone.
-        worker = ("hosts" if group_of(item.nodeid) == "ssh" else "containers") if contained else item.path.name
-        item.add_marker(pytest.mark.xdist_group(worker))
+        item.add_marker(pytest.mark.xdist_group("containers" if contained else item.path.name))
         if contained and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(1200))
     items.sort(key=lambda item: item.get_closest_marker("containers") is None)

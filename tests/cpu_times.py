@@ -79,10 +79,10 @@ class Table:
             terminalreporter.line(f"{seconds:6.1f} s  {file}")
 
 
-def outcomes(file: Path) -> Counter[str]:
-    """Count the tests of a table by outcome."""
+def outcomes(file: Path) -> dict[str, str]:
+    """Return the outcome of each test in a table."""
     lines = file.read_text("utf-8").splitlines() if file.exists() else []
-    return Counter(row["outcome"] for row in csv.DictReader(lines, delimiter="\t"))
+    return {row["test"]: row["outcome"] for row in csv.DictReader(lines, delimiter="\t")}
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -1,4 +1,4 @@
-"""Splits a test's parameters between `make test` and the slow group."""
+"""Splits a test's parameters between `make test` and the slow tests."""
 
 import pytest
 
@@ -16,3 +16,9 @@ def marked_slow(value):
         return pytest.param(*value.values, id=value.id, marks=[*value.marks, pytest.mark.slow])
     arguments = value if isinstance(value, tuple) else (value,)
     return pytest.param(*arguments, marks=pytest.mark.slow)
+
+
+def in_release(values, chosen):
+    """Return the parameters, of which every release runs the `chosen` one."""
+    assert chosen in values
+    return [pytest.param(value, marks=pytest.mark.release) if value == chosen else value for value in values]

@@ -36,5 +36,5 @@ def test_children_are_counted_once_and_the_total_includes_the_collection(tmp_pat
     done = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
     rows = csv.DictReader((tmp_path / "times.tsv").read_text().splitlines(), delimiter="\t")
     assert [float(row["cpu_s"]) > 0.25 for row in rows] == [True, True, False]
-    assert outcomes(tmp_path / "times.tsv") == {"failed": 1, "passed": 2}
+    assert list(outcomes(tmp_path / "times.tsv").values()) == ["failed", "passed", "passed"]
     assert int(re.search(r"(\d+) CPU seconds", done.stdout)[1]) >= 2  # the tests take 0.6 s

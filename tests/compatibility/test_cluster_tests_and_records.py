@@ -83,6 +83,7 @@ def test_a_race_is_found_again_and_still_accepted(project):
 @needs_program("redis-server")
 @needs(privileges.unsupported())
 @pytest.mark.slow
+@pytest.mark.smoke
 def test_a_cluster_failure_is_confirmed_alone_and_still_accepted(project):
     (failure,) = assert_still_accepted(project, "forgetful", "cluster.restart-all")["failures"]
     assert (failure["cases"], failure["folder"].endswith(".alone")) == (["cluster.restart-all"], True)

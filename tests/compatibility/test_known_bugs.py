@@ -22,6 +22,7 @@ def test_the_cases_that_repeat_a_known_bug_run_and_add_no_id(history, tmp_path):
 
 @needs_program("redis-server")
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_suite_with_a_stored_bug_passes_on_its_next_night(tmp_path):
     project = unpack("a129c8e4", tmp_path)
     done = fencepost("suite", "careless.yaml", "--fail-on=new", cwd=project)

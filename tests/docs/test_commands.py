@@ -151,6 +151,8 @@ def exit_codes(line: str) -> set[int]:
 
 def marks(page: Path) -> list[pytest.MarkDecorator]:
     slow = [] if page.name in QUICK else [pytest.mark.slow]
+    is_tutorial = page.name.startswith(("tutorial-", "README"))
+    slow.append(pytest.mark.release if is_tutorial else pytest.mark.exhaustive)
     texts = [*runnable(page), *(block.text for block in all_blocks(page) if block.info == "yaml")]
     in_docker = any(re.search("--place docker|place: docker|new service|image build", text) for text in texts)
     return [*slow, pytest.mark.containers] if in_docker else slow

@@ -78,6 +78,7 @@ def test_a_sample_of_recorded_locks(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.exhaustive
 def test_all_recorded_locks(tmp_path):
     tried = in_recordings(RECORDINGS, tmp_path, runs=12, calls=1)
     assert {(ONE_HOLDER, "blind"), *product(GUARANTEES, ["chance"])} <= set(tried)

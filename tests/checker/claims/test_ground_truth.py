@@ -41,8 +41,7 @@ def test_a_correct_lock_is_never_invalid():
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize("histories", [1000, 20_000])  # a smaller sample cannot measure 2%
+@sizes(1000, 20_000)  # a smaller sample cannot measure 2%
 def test_a_correct_lock_is_rarely_unknown(histories):
     verdicts, _ = verdicts_of_correct_locks(histories)
     assert verdicts[Verdict.UNKNOWN] < 0.02 * histories

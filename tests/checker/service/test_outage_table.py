@@ -26,7 +26,7 @@ from tests.checker.service.outage_table import (
     recorded,
 )
 
-#: `make test` takes a sample, and the slow group the whole table.
+#: `make test` takes a sample, and `make test-all` the whole table.
 SIZES = pytest.mark.parametrize("size", [24, pytest.param(len(CELLS), marks=pytest.mark.slow)])
 SEVERITY = [Verdict.VALID, Verdict.UNKNOWN, Verdict.INVALID]
 

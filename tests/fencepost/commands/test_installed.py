@@ -14,6 +14,7 @@ from tests.patience import PATIENCE_S
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
 def test_an_installed_wheel_is_whole(tmp_path: Path) -> None:
     assert_whole(tmp_path, wheel)
 

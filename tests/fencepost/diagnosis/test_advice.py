@@ -1,5 +1,7 @@
 """An entry names a line, a mistake or a hint only if its run shows it."""
 
+from pathlib import Path
+
 import pytest
 from msgspec.structs import replace
 
@@ -14,8 +16,8 @@ SURVIVES = ("restart", "failover", "minority")
 
 
 @pytest.mark.slow
-def test_a_call_that_the_program_repeats_is_no_blind_retry(tmp_path):
-    (failure,) = replayed("aioredlock_43", tmp_path).failures
+def test_a_call_that_the_program_repeats_is_no_blind_retry(result_of):
+    (failure,) = result_of("aioredlock_43").failures
     assert {part.mistake.name for part in failure.parts} == {"renewal without an owner check"}
     assert {part.id for part in failure.parts} == {"f3f922f5", "f6735f56", "f571b87a", "fcc3dc4e"}
 
@@ -31,8 +33,8 @@ def test_a_server_s_fault_gets_no_line_and_an_exception_its_text(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(tmp_path):
-    (failure,) = replayed("mongolock_3", tmp_path).failures
+def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(result_of):
+    (failure,) = result_of("mongolock_3").failures
     assert failure.mistake.name == "a lease that starts before the wait"
     assert {part.id for part in failure.also} == {"f016ce68", "f3138d7a", "fc78c770", "f6c147fb"}
     twice = replace(failure, also=(*failure.also, replace(failure.also[0], id="f0000001")))
@@ -40,13 +42,13 @@ def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(tmp_path):
     assert all(part.id in entry_of(twice).text() for part in twice.also)
 
 
-def test_creating_a_file_is_no_check(tmp_path):
-    (failure,) = replayed("filelock_551-empty", tmp_path).failures
+def test_creating_a_file_is_no_check(result_of):
+    (failure,) = result_of("filelock_551-empty").failures
     assert failure.mistake.name == "an empty lock file"
 
 
-def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(tmp_path):
-    (failure,) = (one for one in replayed("forked-flock", tmp_path).failures if "fork-exit" in one.cases)
+def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(result_of):
+    (failure,) = (one for one in result_of("forked-flock").failures if "fork-exit" in one.cases)
     assert failure.source.frames[0].function == "_release"
 
 
@@ -85,8 +87,9 @@ def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
         3,
     ),
 )
-def test_a_hint_comes_with_its_evidence(name, word, tmp_path):
-    entry = entry_of(replayed(name, tmp_path).failures[0], tmp_path, drawn=False)
+def test_a_hint_comes_with_its_evidence(name, word, result_of):
+    result = result_of(name)
+    entry = entry_of(result.failures[0], Path(result.folder), drawn=False)
     assert word in entry.hint
     assert entry.steps
 
@@ -98,8 +101,8 @@ def test_a_hint_comes_with_its_evidence(name, word, tmp_path):
         1,
     ),
 )
-def test_without_evidence_there_is_no_advice(name, tmp_path):
-    entry = entry_of(replayed(name, tmp_path).failures[0])
+def test_without_evidence_there_is_no_advice(name, result_of):
+    entry = entry_of(result_of(name).failures[0])
     assert (entry.where, entry.fix, entry.hint) == ((), "", "")
 
 

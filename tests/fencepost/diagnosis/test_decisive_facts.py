@@ -192,15 +192,15 @@ def test_a_session_lacks_a_heartbeat_only_if_its_own_client_was_silent(sender, b
 
 
 @pytest.mark.slow
-def test_a_missing_o_excl_is_one_bug_with_its_released_ids(tmp_path):
-    (failure,) = replayed("gitpython_1619", tmp_path).failures
+def test_a_missing_o_excl_is_one_bug_with_its_released_ids(result_of):
+    (failure,) = result_of("gitpython_1619").failures
     assert {part.id for part in failure.parts} == {"ff62448f", "fb28de84", "fe936e50"}
     assert ("O_EXCL" in bug_entries.entry_of(failure).fix, failure.source.frames[0].line) == (True, 972)
 
 
 @pytest.mark.slow
-def test_a_missing_heartbeat_is_one_bug_and_no_wrong_answer(tmp_path):
-    (entry, failure), (other, _) = bug_entries.listed(replayed("tooz_1752225", tmp_path))
+def test_a_missing_heartbeat_is_one_bug_and_no_wrong_answer(result_of):
+    (entry, failure), (other, _) = bug_entries.listed(result_of("tooz_1752225"))
     assert (failure.id, failure.mistake.name, other.claim) == ("fe84c069", mistakes.NO_HEARTBEAT, "timely")
     assert "told" not in entry.sentence
     assert "restart" not in entry.text()

@@ -71,8 +71,8 @@ def test_every_report_has_the_line_the_cause_and_the_fix(any_owner, tmp_path):
     assert str(tmp_path / "findings" / finding.id / "issue.md") in explained
 
 
-def test_the_suggested_explain_names_a_store_that_is_not_the_default(tmp_path):
-    result = replay.replayed("any-owner", tmp_path)
+def test_the_suggested_explain_names_a_store_that_is_not_the_default(result_of):
+    result = result_of("any-owner")
     for store, options in (("store", []), ("my runs", ["--store", "my runs"])):
         moved = structs.replace(result, folder=str(Path(store, "lock", "today")))
         (line,) = (line for line in printed.of_test(moved).splitlines() if line.startswith("Next:"))
@@ -114,15 +114,15 @@ def test_without_that_run_it_still_has_its_calls(tmp_path):
     assert not LockTestSpec(**yaml.safe_load(stored.repro.read_text())["test"]).selects("combined.acquire.retry")
 
 
-def test_an_unnoticed_loss_is_one_bug_at_the_holder_s_check(tmp_path):
-    failures = replay.replayed("no-deadline", tmp_path).failures
+def test_an_unnoticed_loss_is_one_bug_at_the_holder_s_check(result_of):
+    failures = result_of("no-deadline").failures
     found = [(one.mistake.name, one.source.frames[0].function, len(one.parts)) for one in failures]
     assert found == [("client clocks", "acquire", 1), ("no local deadline", "valid", 2)]
 
 
 @pytest.mark.slow
-def test_an_ignored_timeout_is_one_bug_wherever_the_fault_was_injected(tmp_path):
-    (bug,) = (one for one in replay.replayed("soft-state-files", tmp_path).failures if one.claim == "timely")
+def test_an_ignored_timeout_is_one_bug_wherever_the_fault_was_injected(result_of):
+    (bug,) = (one for one in result_of("soft-state-files").failures if one.claim == "timely")
     assert {part.trigger.call for part in bug.parts} >= {"acquire", "release"}
 
 

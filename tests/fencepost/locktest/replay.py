@@ -21,12 +21,15 @@ A recording shows what the rules decide, but not that a changed case still provo
 
 import asyncio
 import contextlib
+import fcntl
 import json
 import lzma
 import os
+import pickle
 import re
 import runpy
 import sys
+import tempfile
 from collections import Counter
 from dataclasses import replace
 from fnmatch import fnmatchcase
@@ -365,6 +368,17 @@ def replayed(name, folder, tolerance=None, only=None):
     if stale:
         raise StaleRecordingError("\n".join(f"{name}: {case} {problem}" for case, problem in sorted(stale.items())))
     return done
+
+
+def replayed_once(name, shared):
+    """Return the result of a whole recording, from the directory `shared` if any process has replayed it there."""
+    shared.mkdir(exist_ok=True)
+    stored = shared / f"{name}.pickle"
+    with (shared / f"{name}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not stored.exists():
+            stored.write_bytes(pickle.dumps(replayed(name, Path(tempfile.mkdtemp(dir=shared)))))
+        return pickle.loads(stored.read_bytes())
 
 
 if __name__ == "__main__":

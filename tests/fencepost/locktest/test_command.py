@@ -58,6 +58,7 @@ def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
 def test_a_whole_test_finds_the_race_and_nothing_else(tmp_path):
     result = result_of(tmp_path, "planted:GetThenDelete")
     assert [(one["claim"], one["request"]) for one in result["failures"]] == [("mutual-exclusion", "DEL in release")]
@@ -79,6 +80,7 @@ def test_a_fix_that_changes_the_requests_is_judged_by_the_whole_test(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_correct_release_survives_every_fault(tmp_path):
     result = result_of(tmp_path, "planted:Correct", "-k", "release.EVAL")
     assert result["exit_code"] == 0, result
@@ -246,6 +248,7 @@ def test_the_manuals_scenario_needs_the_request_that_it_names(name, code, tmp_pa
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_suite_tracks_each_failure_as_a_finding(tmp_path):
     (tmp_path / "mine.py").write_text(f"{PLANTED}\nclass Mine(GetThenDelete, RetriesBlindly): ...")
     (tmp_path / "my.yaml").write_text(f"library: mine:Mine\ntest: {{only: [{LATE_DELETE}, acquire.SET.drop-reply]}}")

@@ -30,6 +30,7 @@ def run_of(folder: Path) -> str:
     return left.run
 
 
+@pytest.mark.release
 def test_the_demo_is_valid_in_docker_and_every_fault_has_evidence(tmp_path: Path) -> None:
     engine()
     scenario = shortened(ROOT / "workloads" / "scenarios" / "demo.yaml")
@@ -93,6 +94,7 @@ def blocked(run: str) -> list[str]:
     return sorted(found)
 
 
+@pytest.mark.release
 def test_heal_undoes_what_a_killed_harness_left(killed: Path, tmp_path: Path) -> None:
     run = run_of(killed)
     until(lambda: not blocked(run), "the cut ends by itself")

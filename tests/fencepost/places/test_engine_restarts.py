@@ -130,6 +130,7 @@ def test_a_run_whose_engine_stays_away_ends_and_says_so(own: OwnEngine, tmp_path
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.exhaustive
 def test_a_run_whose_engine_hangs_ends_and_says_so(own: OwnEngine, tmp_path: Path) -> None:
     process = in_effect(own, tmp_path)
     own.pause()

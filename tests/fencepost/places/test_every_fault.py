@@ -39,6 +39,7 @@ from tests.fencepost.traces import left, told
 from tests.nemesis.arena import Arena
 from tests.nemesis.each_kind import ALONE, TOGETHER, kind
 from tests.patience import PATIENCE_S, until
+from tests.sampling import in_release
 from tests.ssh_hosts import lab
 from workloads import kinds as workload_kinds
 from workloads.interpreter import Interpreter
@@ -91,8 +92,6 @@ BEGIN_S = 1.5
 #: Time enough to be killed in.
 LONG_S = 250
 
-EVERYWHERE = pytest.mark.parametrize("place", PLACES)
-
 
 def scenario(place: str, nodes: int, faults: Sequence[str], lasts_s: float) -> str:
     """Faults that come close upon each other begin in their order, each when the one before has begun. The nemesis
@@ -115,6 +114,7 @@ def possible(faults: Sequence[str], place: str) -> list[str]:
     return found
 
 
+@pytest.mark.release
 def test_no_kind_and_no_place_is_left_out() -> None:
     by_testbed = fault_plan.harness_capabilities(
         "local", library=True
@@ -128,7 +128,7 @@ def test_no_kind_and_no_place_is_left_out() -> None:
         assert possible(ALONE, "docker") == possible(ALONE, "local") == list(ALONE)
 
 
-@EVERYWHERE
+@pytest.mark.parametrize("place", in_release(PLACES, "local"))
 @pytest.mark.usefixtures("long_budgets")
 async def test_every_kind_takes_effect_and_ends(tmp_path: Path, place: str) -> None:
     await every_kind(tmp_path, place)
@@ -254,7 +254,7 @@ def killed_in_the_middle(tmp_path: Path, place: str, more: str, nodes: int, faul
     assert (code, stdout) == (0, "nothing was left to heal\n")
 
 
-@EVERYWHERE
+@pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("group", TOGETHER)
 def test_heal_undoes_all_that_a_killed_harness_had_in_effect(tmp_path: Path, place: str, group: str) -> None:
     nodes, faults = TOGETHER[group].nodes, possible(TOGETHER[group].faults, place)

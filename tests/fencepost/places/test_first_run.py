@@ -38,6 +38,7 @@ def assert_one_lost_grant(done: subprocess.CompletedProcess[str], folder: Path) 
 @needs_program("dockerd")
 @needs(None if os.geteuid() == 0 else "namespaces of an engine need root")
 @pytest.mark.parametrize("user", ["root", "nobody"])
+@pytest.mark.exhaustive
 def test_it_needs_no_registry_image_or_mmdebstrap_under_any_umask(user: str) -> None:
     with own_engine(empty=True) as engine, ordinary_user.folder() as folder:
         engine.socket.parent.chmod(0o711)

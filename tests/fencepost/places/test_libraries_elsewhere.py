@@ -23,6 +23,7 @@ coverage: {kills: 1, partitions: 1}
 @pytest.mark.slow
 @pytest.mark.containers
 @pytest.mark.timeout(1200)
+@pytest.mark.exhaustive
 def test_the_lock_of_etcd_holds_over_ssh(tmp_path):
     with ssh_hosts.lab(tmp_path / "lab", 3, servers=True) as lab:
         hosts = lab.hosts_file(tmp_path / "hosts.yaml")

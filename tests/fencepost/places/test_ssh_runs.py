@@ -40,6 +40,7 @@ def hosts(lab: Lab, tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_the_demo_is_valid_on_hosts_and_every_fault_has_evidence(tmp_path: Path, hosts: Path) -> None:
     scenario = yaml.safe_load((ROOT / "workloads" / "scenarios" / "demo.yaml").read_text())
     (tmp_path / "demo.yaml").write_text(yaml.safe_dump(scenario))

@@ -311,6 +311,7 @@ def test_every_job_that_the_nightly_schedule_would_also_start_is_named(tmp_path,
 @pytest.mark.slow
 @pytest.mark.containers
 @pytest.mark.timeout(900)
+@pytest.mark.exhaustive
 def test_git_finds_the_commit_that_broke_an_image(tmp_path):
     image = f"fencepost-test-{uuid.uuid4().hex[:8]}:dev"
     root, build = make(tmp_path / "mine", image, image_build.ensure(engine(), print)), f"docker build -q -t {image} ."

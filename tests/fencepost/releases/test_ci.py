@@ -138,6 +138,7 @@ def test_the_github_workflow_passes_actionlint(tmp_path):
 @pytest.mark.containers
 @needs_program("mmdebstrap")
 @pytest.mark.parametrize(("provider", "user"), [("github", "runner"), ("gitlab", "root")])
+@pytest.mark.exhaustive
 def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
     """The image has only what a runner provides. The steps install the rest from this machine's package sources."""
     repository = make(tmp_path / "latch", "1.1")

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.slow
 
 
 @needs_program("redis-server")
+@pytest.mark.release
 def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
     installed_fencepost(tmp_path)
     monkeypatch.delenv("PYTHONPATH", raising=False)

@@ -56,6 +56,7 @@ def runs_of(suite):
 
 
 @needs_program("redis-server")
+@pytest.mark.release
 def test_a_projects_adapter_gives_the_finding_the_commit_and_the_paths_of_a_local_run(project, scheduler, tmp_path):
     (project / "lock.py").write_text(ADAPTER)
     (project / "pkg").mkdir()

@@ -59,6 +59,7 @@ def test_servers_that_run_already_have_addresses_and_are_let_be(tmp_path: Path, 
 
 
 @pytest.mark.slow
+@pytest.mark.release
 async def test_a_client_library_works_on_a_server_that_runs_already(tmp_path: Path) -> None:
     """Clients are cut off from it for a while; the server is left as it was."""
     # Namespaces would move this thread to a private network, where the command could not install redis-py.

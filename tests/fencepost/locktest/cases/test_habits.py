@@ -28,11 +28,6 @@ BUGS = {
 }
 
 
-@pytest.fixture(scope="module")
-def result_of(tmp_path_factory):
-    return functools.cache(lambda name, *only: replayed(name, tmp_path_factory.mktemp("replay"), only=only))
-
-
 def states(result):
     return {case.name: case.state for case in result.cases}
 
@@ -45,14 +40,14 @@ def test_no_habit_hides_a_bug(name, result_of):
     assert not [limit for limit in result.limits if case in limit.cases]
 
 
-def test_a_correct_lock_with_a_small_pool_holds(result_of):
+def test_a_correct_lock_with_a_small_pool_holds(tmp_path):
     cases = "contend-free", "renewals", OLD_CLIENT
-    result = result_of("Pooled", *cases)
+    result = replayed("Pooled", tmp_path, only=cases)
     assert (result.exit_code, {states(result)[case] for case in cases}) == (0, {"held"})
 
 
-def test_reuse_is_not_tested_only_if_the_adapter_builds_a_new_object_each_time(result_of):
-    result = result_of("Pooled", "reuse")
+def test_reuse_is_not_tested_only_if_the_adapter_builds_a_new_object_each_time(result_of, tmp_path):
+    result = replayed("Pooled", tmp_path, only=("reuse",))
     assert (states(result)["reuse"], len(result.not_tested)) == ("not exercised", 1)
     assert not result_of("ReturnsObjects").not_tested
     assert not result_of("GrowingLease").not_tested  # it returns only names and numbers

@@ -40,6 +40,7 @@ def on_both_images(folder, *words):
 
 
 @pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_restart_exposes_a_token_counter_that_snapshots_lack(tmp_path, monkeypatch):
     monkeypatch.setenv("LOCKD_IMAGE", "unused")
     subject = subject_of(for_test(ADAPTER, LockTestSpec(lease_ms=2000)))
@@ -51,6 +52,7 @@ def test_a_restart_exposes_a_token_counter_that_snapshots_lack(tmp_path, monkeyp
 
 
 @pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_failure_on_the_shared_cluster_gets_a_story(tmp_path):
     codes, (correct, broken) = on_both_images(tmp_path, "test", ADAPTER, "-k", "cluster.restart-all")
     assert codes == [0, 1]
@@ -63,6 +65,7 @@ def test_a_failure_on_the_shared_cluster_gets_a_story(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.exhaustive
 def test_with_fixed_addresses_the_shared_server_makes_way_for_a_required_fault_and_returns(tmp_path):
     project = yaml.safe_load((black_box.PROJECT / "compose.yaml").read_text())
     project["networks"] = {"default": {"ipam": {"config": [{"subnet": "172.29.78.0/24"}]}}}
@@ -87,6 +90,7 @@ def test_with_fixed_addresses_the_shared_server_makes_way_for_a_required_fault_a
 @pytest.mark.parametrize(
     ("service", "bug", "case"), [("backup", "b1", "cluster.deposed-election"), ("quorum", "b3", "cluster.long-split")]
 )
+@pytest.mark.exhaustive
 def test_services_of_other_designs_fail_only_with_their_bug(service, bug, case, tmp_path):
     folder = black_box.PROJECT.with_name("unseen_locks") / "clusters" / service
     command = [sys.executable, "-m", "fencepost", "test", f"{service}_client", "-k", case, f"--store={tmp_path}"]

@@ -89,9 +89,9 @@ UNSYNCED_JOURNAL = (
         ("patroni-sync", ("clock-forward", "clock-back")),
     ],
 )
-def test_a_whole_test_fails_only_for_the_known_weaknesses(name, faults, tmp_path):
+def test_a_whole_test_fails_only_for_the_known_weaknesses(name, faults, result_of):
     told_so = {("answers", "clock-forward")}  # a holder learns that the jump has ended its lease
-    assert faults_of(replayed(name, tmp_path)) - told_so == {("mutual-exclusion", fault) for fault in faults}
+    assert faults_of(result_of(name)) - told_so == {("mutual-exclusion", fault) for fault in faults}
 
 
 @pytest.mark.slow
@@ -126,15 +126,15 @@ def test_rabbitmq_splits_in_the_long_partition(tmp_path):
 
 
 @pytest.mark.slow
-def test_the_whole_test_of_rabbitmq_blames_only_faults_that_silence_a_node(tmp_path):
+def test_the_whole_test_of_rabbitmq_blames_only_faults_that_silence_a_node(result_of):
     silences = {"long-split", "split", "isolate", "cut-inbound", "cut-outbound", "lagging", "pause"}
-    found = faults_of(replayed("rabbitmq", tmp_path))
+    found = faults_of(result_of("rabbitmq"))
     assert {fault for claim, fault in found if claim == "mutual-exclusion"} == silences
 
 
 @pytest.mark.slow
-def test_mongodb_with_w1_has_one_bug_which_is_a_grant_that_its_isolated_leader_lost(tmp_path):
-    (bug,) = replayed("mongodb-w1", tmp_path).failures
+def test_mongodb_with_w1_has_one_bug_which_is_a_grant_that_its_isolated_leader_lost(result_of):
+    (bug,) = result_of("mongodb-w1").failures
     assert {(part.claim, part.trigger.fault) for part in bug.parts} == {
         ("mutual-exclusion", "isolate"),
         ("fencing", "isolate"),

@@ -1,12 +1,9 @@
 """Each known bug is found in its recording, and the correct locks beside them hold."""
 
-import functools
-
 import pytest
 
 from bench.request_faults import BROKEN
 from tests.fencepost.locktest.recorded_locks import LOCKS
-from tests.fencepost.locktest.replay import replayed
 from tests.sampling import first_quick
 
 EXCLUSION = "mutual-exclusion"
@@ -56,12 +53,6 @@ CORRECT = {
     "round2-lock02": "reacquires",
     "round2-lock13-subsecond": "subsecond-lease",
 }
-
-
-@pytest.fixture(scope="module")
-def result_of(tmp_path_factory):
-    """Return a function that replays a recording, once for all tests that ask for it."""
-    return functools.cache(lambda name: replayed(name, tmp_path_factory.mktemp("replay")))
 
 
 @pytest.mark.parametrize("name", first_quick([name for name in BROKEN if name in LOCKS], 3))

@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.fencepost.locktest.replay import replayed
 from tests.sampling import first_quick
 
 
@@ -22,8 +21,8 @@ from tests.sampling import first_quick
         2,
     ),
 )
-def test_the_bug_has_its_own_entry(name, case, claim, mistake, tmp_path):
-    result = replayed(name, tmp_path)
+def test_the_bug_has_its_own_entry(name, case, claim, mistake, result_of):
+    result = result_of(name)
     entries = [(one.claim, one.mistake and one.mistake.name) for one in result.failures if case in one.cases]
     assert (result.exit_code, entries[:1]) == (1, [(claim, mistake)])
 
@@ -43,31 +42,31 @@ def test_the_bug_has_its_own_entry(name, case, claim, mistake, tmp_path):
         2,
     ),
 )
-def test_one_bug_is_one_entry_at_its_line(name, claim, function, evidence, tmp_path):
+def test_one_bug_is_one_entry_at_its_line(name, claim, function, evidence, result_of):
     # redis-py has a second bug, which its report does not name.
-    (failure,) = (one for one in replayed(name, tmp_path).failures if name != "redis_py_498" or not one.mistake)
+    (failure,) = (one for one in result_of(name).failures if name != "redis_py_498" or not one.mistake)
     source = failure.source
     assert (failure.claim, source.frames[0].function, evidence in source.did) == (claim, function, True)
 
 
-def test_an_unlimited_wait_that_gives_up_has_not_held(tmp_path):
-    states = {one.name: one.state for one in replayed("python_redis_lock_35", tmp_path).cases}
+def test_an_unlimited_wait_that_gives_up_has_not_held(result_of):
+    states = {one.name: one.state for one in result_of("python_redis_lock_35").cases}
     assert (states["wait-unlimited"], states["wait-unlimited-long"]) == ("held", "not exercised")
 
 
 @pytest.mark.slow
-def test_a_short_lease_is_not_blamed_on_the_faults_that_outlast_it(tmp_path):
-    (failure,) = replayed("whole-seconds", tmp_path).failures
+def test_a_short_lease_is_not_blamed_on_the_faults_that_outlast_it(result_of):
+    (failure,) = result_of("whole-seconds").failures
     assert (failure.claim, failure.request) == ("mutual-exclusion", None)
     assert failure.trigger.situation.startswith("no fault")
     assert failure.source.frames[1].function == "acquire"
 
 
-def test_two_bugs_at_one_request_are_two_entries(tmp_path):
-    unsafe, stuck = replayed("checks-existence", tmp_path).failures
+def test_two_bugs_at_one_request_are_two_entries(result_of):
+    unsafe, stuck = result_of("checks-existence").failures
     assert (unsafe.claim, unsafe.source.frames[0].function, stuck.claim) == ("mutual-exclusion", "landed", "available")
 
 
-def test_two_bugs_with_one_symptom_at_different_lines_are_two_entries(tmp_path):
-    failures = replayed("coredis", tmp_path).failures
+def test_two_bugs_with_one_symptom_at_different_lines_are_two_entries(result_of):
+    failures = result_of("coredis").failures
     assert [(one.claim, one.source.frames[0].line) for one in failures] == [("available", 234), ("available", 126)]

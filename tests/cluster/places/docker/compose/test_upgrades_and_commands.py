@@ -137,6 +137,7 @@ def test_an_upgrade_that_is_none_or_is_ambiguous_is_refused(images):
 
 @pytest.mark.slow
 @pytest.mark.containers
+@pytest.mark.release
 async def test_an_upgraded_node_runs_the_new_image_on_its_anonymous_volume(tmp_path):
     image, program = team.redis_image(), shutil.which("redis-server")
     draft = compose_engine().containers.create(image, network_mode="none")

@@ -1,0 +1,1 @@
+"""`make release`: `parts` says what runs, `selection` is its pytest plugin, and `progress` records what has passed."""

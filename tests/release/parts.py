@@ -1,0 +1,135 @@
+"""The parts of a release, and the tests of each.
+
+Every test belongs to exactly one part, and the last rule of `part_of` takes whatever is left. So a new slow test needs
+no entry here. Two parts run as a seeded sample, and all others whole.
+"""
+
+import hashlib
+import math
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+
+class Part(NamedTuple):
+    name: str
+    workers: int = 1
+    #: Whether it only computes. It then gets the CPU that the other part of its stage leaves.
+    yields: bool = False
+    #: A sample has one test in so many.
+    one_in: int = 1
+    dist: str = "worksteal"
+
+
+LINT = Part("lint", yields=True)
+SMOKE = Part("smoke", workers=2, dist="loadgroup")
+QUICK = Part("quick", workers=5)
+RECORDINGS = Part("recordings", workers=2, yields=True)
+MATRICES = Part("matrices", workers=2, yields=True, one_in=20)
+SERVERS = Part("servers", workers=3)
+PLACES = Part("places", workers=3)
+LOCKS = Part("locks")  # the table runs its cells in parallel by itself
+TUTORIALS = Part("tutorials", workers=2)
+COMMANDS = Part("commands")
+OTHERS = Part("others", workers=3, one_in=50)
+
+#: The parts of a stage run in parallel. The tests of servers and places wait patiently, so they can share both cores
+#: with computation. A lock test or a scenario has no verdict if it lacks CPU.
+STAGES = (
+    (SMOKE, LINT),
+    (QUICK,),
+    (SERVERS, RECORDINGS),
+    (PLACES, MATRICES),
+    (LOCKS,),
+    (TUTORIALS, COMMANDS),
+    (OTHERS,),
+)
+PARTS = {part.name: part for stage in STAGES for part in stage}
+
+#: The slow tests that compute, and hardly start a server.
+OFFLINE = (
+    "tests/checker/",
+    "tests/cluster/explore/",
+    "tests/cluster/node/test_random_runs.py",
+    "tests/cluster/places/test_sim.py",
+    "tests/cluster/test_plain_arguments.py",
+    "tests/compatibility/test_compatibility.py",
+    "tests/compatibility/test_moved_modules.py",
+    "tests/fencepost/audit/test_blind_suites.py",
+    "tests/fencepost/diagnosis/test_innocent_faults.py",
+    "tests/fencepost/diagnosis/test_true_entries.py",
+    "tests/fencepost/findings/",
+    "tests/fencepost/fuzzing/test_fuzz.py",
+    "tests/fencepost/fuzzing/test_histories.py",
+    "tests/fencepost/locktest/clusters/test_slow_services.py",
+    "tests/fencepost/locktest/judging/",
+    "tests/fencepost/locktest/periods/",
+    "tests/fencepost/locktest/planning/",
+    "tests/fencepost/logs/",
+    "tests/fencepost/replays/test_drafts.py",
+    "tests/fencepost/replays/test_reduction.py",
+    "tests/fencepost/suites/test_life_cycle.py",
+    "tests/fencepost/suites/test_thirty_nights.py",
+    "tests/workloads/test_kinds.py",
+    "tests/workloads/test_recipes.py",
+    "tests/workloads/test_shipped_scenarios.py",
+)
+#: Where the live tests with the mark `release` run. The rest of them are `COMMANDS`.
+AREAS = {
+    SERVERS: ("tests/cluster/systems/",),
+    PLACES: ("tests/cluster/places/", "tests/fencepost/places/", "tests/nemesis/"),
+    LOCKS: ("tests/fencepost/gates/",),
+    TUTORIALS: ("tests/docs/",),
+}
+
+
+class Collected(NamedTuple):
+    """A test, with the names of its marks and fixtures."""
+
+    id: str
+    marks: Collection[str]
+    fixtures: Collection[str] = ()
+
+
+def part_of(test: Collected) -> Part:
+    if "slow" not in test.marks:
+        return QUICK
+    if "smoke" in test.marks:
+        return SMOKE
+    if "result_of" in test.fixtures:
+        return RECORDINGS
+    if test.id.startswith(OFFLINE):
+        return MATRICES
+    if "release" in test.marks:
+        return next((part for part, paths in AREAS.items() if test.id.startswith(paths)), COMMANDS)
+    return OTHERS
+
+
+def drawn(part: Part, tests: Iterable[Collected], seed: str) -> list[str]:
+    """Return the IDs of a part's tests that a release runs.
+
+    Each file of `MATRICES` gives at least one. Live tests cost more, so of `OTHERS` each directory does.
+    """
+    chosen, pools = [], defaultdict(list)
+    for test in tests:
+        file = test.id.partition("::")[0]
+        if "release" in test.marks or part.one_in == 1:
+            chosen.append(test.id)
+        elif "exhaustive" not in test.marks:
+            pools[file if part is MATRICES else file.rpartition("/")[0]].append(test.id)
+    for pool in pools.values():
+        chosen += _shuffled(pool, seed)[: math.ceil(len(pool) / part.one_in)]
+    return chosen
+
+
+def _shuffled(ids: Iterable[str], seed: str) -> list[str]:
+    """Return the IDs in an order in which each function has a turn before any has two.
+
+    Unlike a random generator, a hash keeps the order of the others when a test is added.
+    """
+    turns, turn_of = Counter[str](), {}
+    for test in sorted(ids, key=lambda test: hashlib.sha256(f"{seed} {test}".encode()).digest()):
+        function = test.partition("[")[0]
+        turns[function] += 1
+        turn_of[test] = turns[function]
+    return sorted(turn_of, key=turn_of.__getitem__)
