@@ -57,7 +57,7 @@ def check(
     With `options.coverage` or `options.plan`, the claim `coverage` is checked too. Raises OptionsError for an unknown
     claim or minimum, and HistoryError for malformed events.
     """
-    from checker import run_warnings
+    from checker import run_ending, run_warnings
     from checker.chances import counting, verdicts
     from checker.claims import (
         client_exits,
@@ -127,6 +127,7 @@ def check(
         if replica_digests.CLAIM in wanted and options.evidence is None:
             warnings += (*replica_digests.warnings(history.events),)
         if options.plan is not None:
+            results = run_ending.applied(results, case)
             warnings += (*run_warnings.skipped(history.events), *run_warnings.exceptions(history.operations))
             warnings += (*run_warnings.hangs(history.operations), *run_warnings.overload(timeline))
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)

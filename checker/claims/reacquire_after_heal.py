@@ -147,7 +147,7 @@ class _Key:
                 yield self._finding(Verdict.INVALID, "stuck", headline, [roles[0], (release, "raised"), roles[1]])
             elif holder is None or holder.end + FREE_NS < last.last_time:
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
-            elif self._outlasts_run(holder, last):
+            elif self._outlasts_run(holder, last) or self._is_kept(spans, last):
                 exempted["key still held at the end"] += 1
             elif holder.end == FOREVER and (raised := self._still_raising()):  # a taken lock explains only refusals
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {raised.error}", roles)
@@ -181,6 +181,11 @@ class _Key:
             return None
         starved = self._time.stalled_ns(release, grant.invoke.time, last.last_time) >= FREE_NS
         return None if starved or (release.completion.value or {}).get(EXPECTED) else release
+
+    def _is_kept(self, spans: Sequence[Span], last: Operation) -> bool:
+        """Return whether known holders explain the attempt `last`, whatever became of their rivals' failed calls."""
+        holder = self._last_holder([span for span in spans if span.kept])
+        return holder is not None and self._outlasts_run(holder, last)
 
     def _outlasts_run(self, holder: Span, last: Operation) -> bool:
         """Return whether the workload meant the grant to be in force still when the attempt `last` ended."""

@@ -46,8 +46,13 @@ def accounted_for(history: History, timeline: Timeline) -> set[str]:
     healed = max((OPEN if fault.end is None else fault.end for fault in timeline.faults), default=-1)
     grants = (call for call in history.operations if (call.f, call.outcome) == ("acquire", "ok"))
     serving = {call.node for call in grants if call.node and call.index > healed}
+    return serving | exited(history)
+
+
+def exited(history: History) -> set[str]:
+    """Return the nodes that have exited for good, which the claim `crashes` judges."""
     exits = (event.value or {} for event in node_exits.exits(history.events))
-    return serving | {one["node"] for one in exits if not one.get("restarted")}
+    return {one["node"] for one in exits if not one.get("restarted")}
 
 
 def _too_many_changes(changes: int, changes_max: int) -> Finding:

@@ -56,6 +56,7 @@ from checker.lock.grant_intervals import LeaseTerms
 from checker.operations import OPEN, Operation
 from checker.options import Options
 from checker.parallel import in_processes
+from checker.run_ending import why_cut_short
 from checker.timeline import Timeline
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 
@@ -83,6 +84,12 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():
             raise UnsupportedHistoryError("an acquire of the final phase did not succeed")
+    if options.plan is not None and timeline.ready:
+        served = (columns.index > (timeline.final or OPEN)) & (columns.f == ACQUIRE) & (columns.outcome == OK)
+        if not served.any():
+            raise UnsupportedHistoryError("no acquire of the final phase succeeded")
+    if why_cut_short(columns.others):
+        raise UnsupportedHistoryError("the run was cut short")
     if recovery.CLAIM in wanted and may_have_outage(columns, timeline.clients, options):
         raise UnsupportedHistoryError("unsuccessful calls may be an outage")
     narrator = FindingBuilder(timeline)

@@ -11,6 +11,7 @@ from typing import Any
 from checker.claims import asserted
 from checker.claims.node_exits import EXIT
 from checker.history import NEMESIS, Event
+from checker.run_ending import CUT_SHORT
 from checker.timeline import BUSY
 from cluster import places
 from cluster.concurrency import DeadlineError, within
@@ -19,7 +20,7 @@ from cluster.places.base import Capability, EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
 from fencepost.runs import early_end, final_phase, place_health, quorum_recovery, step_triggers
-from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.interrupts import TIME_WAS_UP, Interrupts
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.stories.director import Director
 from fencepost.runs.stories.narrator import Narrator
@@ -175,6 +176,8 @@ class RecordedPhases:
         self._replicas = ReplicaMonitor(place, record) if probed else None
         self._problems: list[str] = []
         self._lost = asyncio.Event()
+        #: Whether the final phase ran out of time.
+        self._is_overdue = False
         #: The nodes that were serving after the faults were healed.
         self._serving: Sequence[str] = ()
 
@@ -295,6 +298,10 @@ class RecordedPhases:
         if not self._undisturbed:  # dozens of such runs share a log, in which the line would not say whose it is
             logger.info("phase %s", name)
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
+        if self._is_overdue:
+            cut[CUT_SHORT] = f"the final calls did not finish within {final_budget_s(self._scenario):.0f} s"
+        elif self._interrupts.enough not in (None, TIME_WAS_UP):
+            cut[CUT_SHORT] = "the run stopped early at a violation that its whole history does not show; run it again"
         sizes = {"clients": len(self._clients.all_threads), "nodes": len(self._place.nodes)} if name == "main" else {}
         self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **sizes})
 
@@ -444,6 +451,7 @@ class RecordedPhases:
             if not final.done():
                 # This is the service's outcome: pending calls become `info`, and the claims judge them.
                 logger.warning("the final operations were stopped before they finished")
+                self._is_overdue = not stop.done()
         finally:
             stop.cancel()
             if not final.done():
