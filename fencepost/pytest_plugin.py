@@ -213,7 +213,8 @@ def _run(
     path = folder / "scenario.yaml"
     arguments = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]
     try:
-        fixture_scenario.write(path, describe())
+        with own_packages():  # it loads the adapter's system
+            fixture_scenario.write(path, describe())
         result = run_command([*arguments, str(path)], fixture_scenario.module_path())
     except UserError as problem:
         raise pytest.fail.Exception(str(problem), pytrace=False) from None

@@ -206,8 +206,7 @@ class Keepers:
             key = self._question(keeper)
         if key is None:
             return None
-        lease_ms = self._plan.lease_ms if lock else self._spec.lease_ms
-        return Op(keeper.thread, "acquire", key, {"lease_ms": lease_ms, "wait_ms": 0, STEP: KEEPER})
+        return Op(keeper.thread, "acquire", key, {"lease_ms": self._plan.lease_ms, "wait_ms": 0, STEP: KEEPER})
 
     def _question(self, rival: _Keeper) -> str | None:
         """Return the key that a rival should ask for now, if any."""

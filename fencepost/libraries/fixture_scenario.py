@@ -10,9 +10,13 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from checker import Promises
 from cluster.pip_requirements import INSTALLED
 from cluster.venvs import PATH_VARIABLE
 from fencepost.exits import UserError
+from fencepost.scenario import ScenarioError, adapters, fault_plan
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
 
 #: The target and duration in seconds of each named fault. Durations exceed the lease and most libraries' timeouts.
 #: `after` delays a part by that many seconds from the first.
@@ -25,6 +29,8 @@ FAULTS: Mapping[str, Sequence[Mapping[str, Any]]] = {
     "pause": ({"target": "one", "for": 7},),
     "kill": ({"target": "one", "for": 2},),
 }
+#: A cluster may forget its holders only when its leader is replaced, or only when no node is left to remember them.
+LEADER_KILL, FULL_KILL = {"target": "leader", "for": 4}, {"target": "all", "after": 8, "for": 1}
 #: The fault-free time before the first fault and after each one.
 FAULT_FREE_S = 3
 
@@ -70,6 +76,7 @@ def scenario(
     Each of `faults` is a name, which is scheduled automatically, or a complete `nemesis` entry. The default
     `time_limit` is just long enough for the named faults.
     """
+    first_fields = header(adapter, name, server)
     at_s = FAULT_FREE_S
     nemesis = []
     for fault in faults:
@@ -80,7 +87,7 @@ def scenario(
                     f"faults: found {fault!r}; expected one of {known}, or a mapping (`fencepost docs faults`)"
                 )
             begun_s = at_s
-            for part in FAULTS[fault]:
+            for part in _kills(first_fields["library"], server) if fault == "kill" else FAULTS[fault]:
                 from_s = begun_s + part.get("after", 0)
                 nemesis.append({"fault": fault, "target": part["target"], "at": f"{from_s}s", "for": f"{part['for']}s"})
                 at_s = max(at_s, from_s + part["for"] + FAULT_FREE_S)
@@ -96,11 +103,25 @@ def scenario(
         "wait": "1s",
     }
     return {
-        **header(adapter, name, server),
+        **first_fields,
         "time_limit": time_limit or f"{max(at_s, 2 * FAULT_FREE_S)}s",
         "workload": {**usual, **workload},
         **({"nemesis": nemesis} if nemesis else {}),
     }
+
+
+def _kills(library: str, server: str | None) -> Sequence[Mapping[str, Any]]:
+    """Return the parts of the fault "kill" that suit the adapter's servers."""
+    try:
+        lock = for_test(library, LockTestSpec(), system=server)
+    except ScenarioError:  # the run reports it
+        return FAULTS["kill"]
+    if lock.nodes == 1:
+        return FAULTS["kill"]
+    kills = [LEADER_KILL] if fault_plan.has_leader(lock) else [*FAULTS["kill"]]
+    promises = adapters.promises(lock) or Promises()
+    restarts = "restart" in promises.survives and promises.quorum != "shrinks"
+    return [*kills, FULL_KILL] if restarts else kills
 
 
 def write(path: Path, described: Mapping[str, Any]) -> None:

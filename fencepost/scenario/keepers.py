@@ -5,7 +5,9 @@ from __future__ import annotations
 from checker import Promises
 from checker.claims import sole_holder
 from checker.faults.exemptions import lifetime_ns
+from cluster import places
 from cluster.quantities import NS_PER_MS
+from cluster.registry import UnknownNameError
 from fencepost.scenario import adapters, fault_plan
 from fencepost.scenario.model import Scenario
 from nemesis.kinds import KINDS, TargetType
@@ -26,7 +28,7 @@ def usual_count(scenario: Scenario) -> int:
     workload = scenario.workload
     if workload.steps is not None or workload.kind == steady.KIND:  # these keep their own locks
         return 0
-    if scenario.place == "sim" or scenario.system == "files":  # seeds keep their histories; files have no server
+    if _is_simulated(scenario) or scenario.system == "files":  # seeds keep their histories; files have no server
         return 0
     if all(spec.fault in _AIMED_AT_CLIENTS for spec in scenario.nemesis):
         return 0
@@ -34,6 +36,13 @@ def usual_count(scenario: Scenario) -> int:
     if sole_holder.CLAIM in scenario.checks and promises.lease != "ends":  # it assumes that no hold outlasts a session
         return 0
     return scenario.nodes + max(HOLDERS, min(promises.permits, workload.clients))
+
+
+def _is_simulated(scenario: Scenario) -> bool:
+    try:
+        return places.loop_factory(scenario.place) is not None
+    except UnknownNameError:  # a stored run of a plugin that is not installed
+        return False
 
 
 def count(scenario: Scenario) -> int:

@@ -26,7 +26,7 @@ nemesis:
   - {fault: partition, shape: isolated-leader, at: 30s, for: 4s}
   - {fault: pause, target: one, at: 36s, for: 3s}
   - {fault: partition, shape: bridge, at: 40s, for: 3s}
-  - {fault: clock, target: follower, jump: +60s, at: 500ms, for: 1500ms}
+  - {fault: clock, target: follower, jump: +30s, at: 500ms, for: 1500ms}
 checks: [linearizable, mutual-exclusion, fencing, resource, leases, ghosts, recovery, beliefs]
 coverage:
   operations: 2000

@@ -154,6 +154,7 @@ async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
         "workload": {
             "kind": "mutex",
             "clients": 1,
+            "keepers": 0,
             "keys": 1,
             "rate": "1/s",
             "lease": "10s",

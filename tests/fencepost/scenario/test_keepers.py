@@ -1,0 +1,79 @@
+"""Which scenarios have keepers, and what they add to a run."""
+
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from checker.chance_counts import ONE_HOLDER
+from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.scenario import ScenarioError, dump, keepers, load, override, shipped
+from fencepost.scenario.brief import dump_brief
+from fencepost.shrinking.candidates import made_explicit
+
+WORKLOAD = {"kind": "mutex", "clients": 3, "keys": 1, "rate": "9/s", "lease": "1s", "hold": "10ms"}
+KILL = {"fault": "kill", "target": "leader", "at": "1s", "for": "2s"}
+
+
+def loaded(path, workload=(), **fields):
+    plain = {"nodes": 3, "time_limit": "3s", "workload": WORKLOAD | dict(workload), "nemesis": [KILL], **fields}
+    path.write_text(json.dumps(plain))
+    return load(path)
+
+
+@pytest.mark.parametrize(
+    ("fields", "count"),
+    [
+        ({}, 5),
+        ({"nemesis": "random", "time_limit": "30s"}, 5),
+        ({"nemesis": [{**KILL, "target": "follower"}]}, 5),
+        ({"workload": {"keepers": 0}}, 0),
+        ({"workload": {"keepers": 4}, "place": "sim"}, 4),
+        ({"place": "sim"}, 0),
+        ({"nemesis": []}, 0),
+        ({"nemesis": [{**KILL, "fault": "client-pause", "target": "holder"}]}, 0),
+        ({"workload": {"steps": [{"client": 0, "do": "acquire"}]}}, 0),
+        ({"reproduces": {"checks": ["fencing"]}}, 0),
+    ],
+)
+def test_a_written_scenario_keeps_its_number_of_keepers(tmp_path, fields, count):
+    scenario = loaded(tmp_path / "s.yaml", **fields)
+    assert keepers.count(scenario) == count
+    for name, write in (("repro.yaml", dump), ("copy.yaml", dump), ("brief.yaml", dump_brief)):
+        (tmp_path / name).write_text(write(scenario))
+        assert keepers.count(load(tmp_path / name)) == count
+
+
+def test_the_default_follows_the_options(tmp_path):
+    scenario = loaded(tmp_path / "s.yaml")
+    assert [keepers.count(override(scenario, **option)) for option in ({"nodes": 5}, {"place": "sim"})] == [7, 0]
+
+
+def test_the_runs_of_earlier_releases_have_none(tmp_path):
+    assert keepers.count(loaded(tmp_path / "repro.yaml")) == 0
+    (tmp_path / "versions.json").write_text('{"system": {"name": "lockd"}}')
+    assert keepers.count(loaded(tmp_path / "scenario.yaml")) == 0
+
+
+@pytest.mark.parametrize("workload", [{"keepers": 1}, {"keepers": -1}, {"keepers": 2, "load": 2}])
+def test_keepers_that_could_show_nothing_are_refused(tmp_path, workload):
+    with pytest.raises(ScenarioError, match=r"workload\.keepers"):
+        loaded(tmp_path / "s.yaml", workload)
+
+
+def test_a_fault_until_the_time_limit_has_a_chance_and_its_calls_can_become_steps(tmp_path):
+    fields = {"nemesis": [{**KILL, "target": "all"}], "checks": ["mutual-exclusion", "ghosts", "available"]}
+    run = simulate(loaded(tmp_path / "s.yaml", {"keepers": 5}, place="sim", **fields))
+    assert (run.results.exit_code, run.results.chances["kill"][ONE_HOLDER].chances) == (0, 2)
+    (tmp_path / "steps.yaml").write_text(dump(next(made_explicit(run))))
+    assert simulate(load(tmp_path / "steps.yaml")).violated == ()
+
+
+@pytest.mark.slow
+@pytest.mark.release
+def test_the_demo_has_a_chance_under_each_kind_of_fault():
+    demo = load(shipped.find(Path("demo")))
+    results = simulate(replace(demo, place="sim", workload=replace(demo.workload, keepers=keepers.count(demo)))).results
+    assert results.exit_code == 0
+    assert all(results.chances[spec.fault][ONE_HOLDER].chances for spec in demo.nemesis)
