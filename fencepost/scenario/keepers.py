@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from checker import Promises
 from checker.claims import sole_holder
-from checker.faults.exemptions import lifetime_ns
 from cluster import places
 from cluster.quantities import NS_PER_MS
 from cluster.registry import UnknownNameError
 from fencepost.scenario import adapters, fault_plan
 from fencepost.scenario.model import Scenario
+from fencepost.scenario.workload import keeps_own_locks
 from nemesis.kinds import KINDS, TargetType
 from workloads import kinds
-from workloads.behaviours import steady
 from workloads.keepers import KeeperPlan
 
 #: They use different nodes, so a fault that ends one's session spares the other's.
@@ -26,7 +25,7 @@ _AIMED_AT_CLIENTS = {name for name, kind in KINDS.items() if kind.aims is Target
 def usual_count(scenario: Scenario) -> int:
     """Return the number of keepers of a new scenario without the field."""
     workload = scenario.workload
-    if workload.steps is not None or workload.kind == steady.KIND:  # these keep their own locks
+    if keeps_own_locks(workload):
         return 0
     if _is_simulated(scenario) or scenario.system == "files":  # seeds keep their histories; files have no server
         return 0
@@ -47,7 +46,9 @@ def _is_simulated(scenario: Scenario) -> bool:
 
 def count(scenario: Scenario) -> int:
     workload = scenario.workload
-    return usual_count(scenario) if workload.keepers is None or workload.steps is not None else workload.keepers
+    if keeps_own_locks(workload):  # a case or a period may be derived from a scenario with the field
+        return 0
+    return usual_count(scenario) if workload.keepers is None else workload.keepers
 
 
 def all_clients(scenario: Scenario) -> int:
@@ -66,6 +67,6 @@ def plan(scenario: Scenario) -> KeeperPlan | None:
     longest_ns = max((spec.for_ns for spec in fault_plan.faults(scenario)), default=0)
     lease_ms = max(LEASE_MS, workload.lease_ms, 3 * longest_ns // NS_PER_MS)
     expires = promises.lease != "never" and kinds.longest_lease_ms(workload) > 0
-    in_time = lifetime_ns(promises, workload.lease_ms * NS_PER_MS) <= scenario.time_limit_ns
+    in_time = (promises.session_timeout_s or workload.lease_ms / 1000) <= scenario.time_limit_ns / 1e9
     abandoned = (f"{workload.prefix}abandoned",) if expires and in_time else ()
     return KeeperPlan(threads[:holders], threads[holders:], lease_ms, abandoned, promises)

@@ -105,12 +105,15 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
         steps=steps,
         load=load,
-        keepers=fields.get("keepers", lambda item: _keepers(item, steps), 0 if steps is not None else None),
+        keepers=fields.get("keepers", _keepers, None),
         prefix=fields.get("prefix", value_parsers.text("a prefix for every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
         host_names=fields.get("host_names", Item.boolean, False),
         latency_ms=fields.get("latency", value_parsers.duration_ms, 0),
     )
+    if spec.keepers and keeps_own_locks(spec):
+        found = "keepers beside `steps`, `load` or the kind steady"
+        item.document.add_problem(f"{item.path}.keepers", found, "no `keepers`: such a workload holds its own locks")
     _check_leases(item, spec, min_lease_s)
     return spec if steps is None else replace(spec, steps=completed(spec))
 
@@ -163,10 +166,13 @@ def script_time_limit_ns(spec: WorkloadSpec, faults: Sequence[FaultSpec]) -> int
     return min(total_ns, value_parsers.TIME_LIMIT_NS_MAX)
 
 
-def _keepers(item: Item, steps: Sequence[Step] | None) -> int:
+def keeps_own_locks(spec: WorkloadSpec) -> bool:
+    """Return whether the workload decides by itself which locks are held across its faults."""
+    return spec.steps is not None or spec.kind == steady.KIND
+
+
+def _keepers(item: Item) -> int:
     count = item.integer(0, CLIENTS_MAX)
-    if count and steps is not None:
-        raise InvalidValueError("keepers beside `steps` or `load`", "no `keepers`: a story holds its own locks")
     if count == 1:
         raise InvalidValueError(item.found(), "0, or at least 2: a holder and a rival")
     return count

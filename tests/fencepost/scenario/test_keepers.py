@@ -56,7 +56,9 @@ def test_the_runs_of_earlier_releases_have_none(tmp_path):
     assert keepers.count(loaded(tmp_path / "scenario.yaml")) == 0
 
 
-@pytest.mark.parametrize("workload", [{"keepers": 1}, {"keepers": -1}, {"keepers": 2, "load": 2}])
+@pytest.mark.parametrize(
+    "workload", [{"keepers": 1}, {"keepers": -1}, {"keepers": 2, "load": 2}, {"keepers": 2, "kind": "steady"}]
+)
 def test_keepers_that_could_show_nothing_are_refused(tmp_path, workload):
     with pytest.raises(ScenarioError, match=r"workload\.keepers"):
         loaded(tmp_path / "s.yaml", workload)
