@@ -73,9 +73,9 @@ class AuditedRun:
             yield "other code than --subject was tested"
         if self.open_bug:
             yield "a run showed a known open bug"
-        if self.scope and self.scope.unsupported:
-            yield f"this machine cannot inject some faults ({', '.join(self.scope.unsupported)})"
-        if self.scope and self.scope.starved:
+        if self.scope and self.scope.test.unsupported:
+            yield f"this machine cannot inject some faults ({', '.join(self.scope.test.unsupported)})"
+        if self.scope and any(case.starved for case in self.scope.cases):
             yield "cases lacked CPU"
 
     @cached_property
@@ -151,7 +151,7 @@ class Assessment:
         rows += ((bug.fate.capitalize(), bug.describe()) for bug in self.earlier)
         rows += (("Ran less", line) for line in self.shortfalls)
         extent = counted(len(self.runs), "run")
-        if filtered := sum(bool(scope.only) for scope in self.scopes):
+        if filtered := sum(bool(scope.spec.only) for scope in self.scopes):
             extent += f", {counted(filtered, 'test')} filtered"
         is_used = any(run.tied for run in self._real)
         code = subject if is_used else f"no run used {subject}; what ran"

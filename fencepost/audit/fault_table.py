@@ -88,6 +88,7 @@ class Cell(NamedTuple):
 @dataclass(slots=True)
 class Row:
     times: int = 0
+    kinds: set[str] = field(default_factory=set)
     #: None if no leader was known, or the faults are those of clients.
     on_leader: int | None = None
     #: The longest time without a successful call. Only a search has the steady load that measures it.
@@ -96,6 +97,7 @@ class Row:
 
     def count(self, kind: str, times: int, on_leader: int | None) -> None:
         self.times += times
+        self.kinds.add(kind)
         if on_leader is not None and kind not in FAULT_KINDS["clients"]:
             self.on_leader = (self.on_leader or 0) + on_leader
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import platform
 import shlex
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -93,12 +94,13 @@ class Audit:
 
     def _bugs(self) -> list[Bug]:
         """Return each bug of the audited code once."""
-        found: list[Bug] = []
+        found: dict[str, Bug] = {}
+        by_scenario: defaultdict[Path, list[Bug]] = defaultdict(list)
         for folder in self._folders():
-            for bug in stored_bugs.read(folder):
-                if not any(same_bug.across_runs(one.marks, bug.marks, same_id=one.id == bug.id) for one in found):
-                    found.append(bug)
-        return sorted(found, key=lambda bug: not bug.entry.safety)
+            known = by_scenario[folder.path.parent]
+            new = [bug for bug in stored_bugs.read(folder) if not any(same_bug.covers(one, bug) for one in known)]
+            known += (found.setdefault(bug.id, bug) for bug in new)
+        return sorted(found.values(), key=lambda bug: not bug.entry.safety)
 
     def _comparison(self) -> Table:
         rows = [["scenario", "change", "violated before", "now", "bugs"]]

@@ -82,7 +82,7 @@ def run(
     runs = _audited(entries, subject, scenarios)
     table = table_of(runs)
     shortfalls = _shortfalls(table, after, before) if before else ()
-    in_no_run = untested.in_no_run(real, [run.entry for run in runs if not run.planted])
+    in_no_run = untested.in_no_run(real, [run.entry for run in runs if not run.planted], table)
     audit = Audit(
         subject,
         suite.title(paths),

@@ -2,36 +2,31 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator, Sequence
 
 import checker
 from checker.claims.catalog import missing
 from checker.claims.coverage import FAULT_KINDS
 from checker.faults.traits import GROUPS
-from checker.history import HistoryError, read_events
-from checker.timeline import Timeline
 from checker.verdict import Verdict
 from fencepost import vocabulary
+from fencepost.audit.fault_table import FaultTable
 from fencepost.audit.scope import has_cluster
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.stored_results import results_of
-from fencepost.suites import entry_tests
 from nemesis import kinds
 
 #: Kinds that do the same to a client, and differ only in whether they are aimed at it or at its server.
 _ALIKE = [{name, kind.alike} for name, kind in kinds.KINDS.items() if kind.alike is not None]
 
 
-def in_no_run(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
+def in_no_run(scenarios: Sequence[Scenario], entries: Sequence[Entry], table: FaultTable) -> list[str]:
     """Return the applicable claims that got no verdict in any run, and the faults that never took effect.
 
     A group of faults is named as a whole if none of its kinds took effect.
     """
-    return [*_undecided_checks(scenarios, entries), *_missed_faults(scenarios, entries)]
+    return [*_undecided_checks(scenarios, entries), *_missed_faults(scenarios, table)]
 
 
 def _undecided_checks(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
@@ -41,8 +36,8 @@ def _undecided_checks(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -
     return [f"the check {name}" for name in sorted(claims - decided)]
 
 
-def _missed_faults(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
-    took_effect = {kind for entry in entries for kind in _injected_kinds(entry)}
+def _missed_faults(scenarios: Sequence[Scenario], table: FaultTable) -> list[str]:
+    took_effect = {kind for row in table.rows.values() for kind in row.kinds}
     took_effect.update(*[alike for alike in _ALIKE if alike & took_effect])
     injected = {group for group, names in FAULT_KINDS.items() if took_effect.intersection(names)}
     faults = {one for scenario in scenarios for one in _faults(scenario)}
@@ -77,16 +72,3 @@ def _faults(scenario: Scenario) -> Iterator[tuple[str, str]]:
             # Any server has a wall clock, even if its lease clock cannot be skewed.
             if any(kinds.needs(name, options) in possible for options in ({}, {"clock": "wall"})):
                 yield group, name
-
-
-def _injected_kinds(entry: Entry) -> set[str]:
-    """Return the kinds of fault that took effect in a run, or in the cases of a test."""
-    if entry.folder is None:
-        return set()
-    run, found = StoredRun(RunFolder(entry.folder)), set[str]()
-    if (test := entry_tests.test_of(entry)) is not None and test.search is not None:
-        found.update(test.search.faults)  # a search deletes most of its periods
-    for one in (run, *run.cases):
-        with contextlib.suppress(HistoryError):  # a test has no history of its own
-            found |= {f.kind for f in Timeline.of(read_events(one.folder.history)[0]).faults if f.took_effect}
-    return found

@@ -259,7 +259,7 @@ def _add_result(assessment: Assessment, stated: _Predicate, subject: _Resource, 
     found.facts += [("planted", run.entry.name) for run in assessment.runs if run.planted]
     found.facts += [(label.lower(), text) for label, text in summary.remarks(verbose=True)]
     found.facts.append(("result", f"{summary.headline} ({summary.extent})"))
-    if stated.tests not in (None, [_ListedTest(one.name, one.only, one.cases) for one in assessment.scopes]):
+    if stated.tests not in (None, [_ListedTest(one.name, one.spec.only, len(one.cases)) for one in assessment.scopes]):
         found.problems.append("the runs contradict the statement: their tests have other filters or numbers of cases")
 
 

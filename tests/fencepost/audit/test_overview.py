@@ -12,7 +12,9 @@ import pytest
 from cluster.code_identity import Subject
 from fencepost.audit import untested
 from fencepost.audit.assessment import Assessment, AuditedRun
+from fencepost.audit.fault_table import FaultTable
 from fencepost.audit.report import Audit
+from fencepost.fault_rows import row_of
 from fencepost.report import bug_entry
 from fencepost.results.files import merged
 from fencepost.results.lock_test import CaseResult, Failure, KnownLimit, LockTestResult, State
@@ -65,12 +67,12 @@ def test_a_bug_is_shown_as_it_was_stored_with_the_replay_of_its_case(tmp_path):
 
 
 @pytest.mark.parametrize(("library", "clustered"), [("redis-py", False), ("etcd3gw", True)])
-def test_a_fault_is_untested_only_if_it_applies_and_nothing_alike_took_effect(
-    library, clustered, tmp_path, monkeypatch
-):
-    monkeypatch.setattr(untested, "_injected_kinds", lambda _: {"drop-reply", "client-disconnect", "kill"})
+def test_a_fault_is_untested_only_if_it_applies_and_nothing_alike_took_effect(library, clustered, tmp_path):
+    table = FaultTable()
+    for kind in ("drop-reply", "client-disconnect", "kill"):
+        table.rows[row_of(kind)].count(kind, 1, None)
     (tmp_path / "test.yaml").write_text(f"library: {library}\ntest: {{}}\n")
-    missed = untested.in_no_run([load(tmp_path / "test.yaml")], [Entry(tmp_path, "night", Status.PASSED)])
+    missed = untested.in_no_run([load(tmp_path / "test.yaml")], [Entry(tmp_path, "night", Status.PASSED)], table)
     assert not {"the fault lose-reply", "the fault client-partition", "server kills"} & set(missed)
     assert {"the fault client-pause", "server pauses"} <= set(missed)
     assert any("partitions" in gap for gap in missed) is clustered

@@ -14,32 +14,7 @@ from fencepost.results.lock_test import BASICS, CaseResult, LockTestResult, Stat
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from tests.fencepost import everyones_lock
-
-FLOCK = """
-import fcntl, os, time
-
-
-class Flock:
-    server = "files"
-    promises = {"lease": "session"}
-
-    def __init__(self, server):
-        self.folder = server.folder
-
-    def acquire(self, key, lease_s, wait_s):
-        file, end = open(os.path.join(self.folder, key), "w"), time.monotonic() + wait_s
-        while True:
-            try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                return file
-            except BlockingIOError:
-                if time.monotonic() >= end:
-                    return None
-                time.sleep(0.02)
-
-    def release(self, lock):
-        lock.close()
-"""
+from tests.fencepost.audit.file_lock import FLOCK
 
 
 @pytest.mark.slow
@@ -81,7 +56,7 @@ def test_a_filtered_test_of_a_cluster_names_the_faults_of_nodes_too(tmp_path):
     entry = Entry(tmp_path, "short", Status.PASSED, results={"run": {"folder": str(tmp_path)}})
     result = Assessment([AuditedRun.of(entry, "", planted=False)])
     (scope,) = result.scopes
-    assert (scope.only, scope.cases) == (("cluster.isolate",), 1)
+    assert (scope.spec.only, len(scope.cases)) == (("cluster.isolate",), 1)
     assert {"reply lost", faults.PAUSED} <= set(scope.untried)
     assert faults.ISOLATED not in scope.untried
     assert "filtered" in result.summary("mylock").extent

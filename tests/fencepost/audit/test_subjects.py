@@ -15,7 +15,7 @@ from fencepost.scenario.suite_file import SuiteEntry
 from tests.docker_engine import engine
 from tests.fencepost import everyones_lock
 from tests.fencepost.audit.calm_scenario import CALM
-from tests.fencepost.audit.test_scope import FLOCK
+from tests.fencepost.audit.file_lock import FLOCK
 from tests.fencepost.typed import fencepost
 
 

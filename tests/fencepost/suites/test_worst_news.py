@@ -7,12 +7,13 @@ import pytest
 
 from checker import Verdict
 from fencepost import api
-from fencepost.audit import untested
 from fencepost.audit.assessment import Assessment, AuditedRun
+from fencepost.audit.fault_table import FaultTable
 from fencepost.audit.scope import Scope
 from fencepost.results.files import merged
 from fencepost.results.lock_test import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.results.search_figures import SearchFigures
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites.summary import Summary
@@ -50,7 +51,7 @@ def test_every_last_line_has_the_news_the_caveats_and_the_count(tmp_path, status
     audit = Assessment([replace(AuditedRun.of(entry, "", planted=False), tied=True)])
     run = api.Result(Verdict.VALID, merged(test, []), True, None, 0, 0, entry.folder)
     assert (audit.value, bool([*test.caveats])) == (value, bool(cases or more))
-    assert (", but " in audit.summary("mine").news) == (value == "WARNED")
+    assert all(caveat in str(audit.summary("mine").rows) for caveat in test.caveats)
     for line in (Summary("suite", (entry,)).headline, run.summary):
         assert [part for part in (test.news, *test.caveats, f"{len(test.cases)} cases") if part not in line] == []
 
@@ -77,5 +78,5 @@ def test_a_fault_that_one_search_missed_is_attributed_to_it(tmp_path):
 def test_an_audit_counts_the_faults_of_the_periods_that_a_search_deleted(tmp_path):
     entry = searched(tmp_path / "fuzz/1", ["kill"], ["pause"])
     scope = Scope.of(entry)
-    assert (scope.untried, "500 calls" in scope.extent) == (("pause",), True)
-    assert untested._injected_kinds(entry) == {"kill"}
+    assert (scope.untried, "500 calls" in scope.extent) == (["pause"], True)
+    assert FaultTable([RunFolder(entry.folder)]).rows["node kills"].kinds == {"kill"}
