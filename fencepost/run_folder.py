@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -38,28 +37,6 @@ class RunFolder(msgspec.Struct, frozen=True):
         parent = RunFolder(path.parent)
         kept = path == parent.history and (path.parent / "finding.json").is_file() and parent.versions.is_file()
         return parent if kept else RunFolder(path)
-
-    def read_files(self, *parts: Path, without: Callable[[str], bool] = lambda _: False) -> dict[str, bytes]:
-        """Return the regular files below the directories `parts`, by their path in this one, for another machine."""
-        found = (path for part in parts for path in sorted(part.rglob("*")) if path.is_file() and not path.is_symlink())
-        named = ((path.relative_to(self.path).as_posix(), path) for path in found)
-        return {name: path.read_bytes() for name, path in named if not without(name)}
-
-    def write_files(self, files: Mapping[str, bytes]) -> None:
-        for name, content in files.items():
-            (path := self.path / name).parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(content)
-
-    @property
-    def whole(self) -> RunFolder:
-        """The test that this is a case of, or else this directory."""
-        test = RunFolder(self.path.parent.parent)
-        return test if test.cases == self.path.parent and test.is_run() else self
-
-    @property
-    def in_store(self) -> str:
-        """Its path within its store."""
-        return self.path.relative_to(self.whole.path.parent.parent).as_posix()
 
     @property
     def history(self) -> Path:

@@ -130,7 +130,7 @@ async def _receive(control: socket.socket) -> bytes:
 class ForkedProcess:
     """A child of a fork server. Its `returncode` becomes 1 unless the server sends its wait status on `reply`."""
 
-    def __init__(self, pid: int, reply: socket.socket | None = None) -> None:
+    def __init__(self, pid: int, reply: socket.socket) -> None:
         self._reply = reply
         self.pid = pid
         self.returncode: int | None = None
@@ -141,17 +141,12 @@ class ForkedProcess:
     def _on_exit(self) -> None:
         asyncio.get_running_loop().remove_reader(self._pidfd)
         os.close(self._pidfd)
-        if self._reply is None:
-            self._ended(b"")
-        else:
-            asyncio.get_running_loop().add_reader(self._reply, self._on_status, self._reply)
+        asyncio.get_running_loop().add_reader(self._reply, self._on_status)
 
-    def _on_status(self, reply: socket.socket) -> None:
-        asyncio.get_running_loop().remove_reader(reply)
-        with reply:
-            self._ended(reply.recv(64).removeprefix(b"status "))
-
-    def _ended(self, status: bytes) -> None:
+    def _on_status(self) -> None:
+        asyncio.get_running_loop().remove_reader(self._reply)
+        with self._reply:
+            status = self._reply.recv(64).removeprefix(b"status ")
         self.returncode = os.waitstatus_to_exitcode(int(status)) if status else 1
         self._exited.set()
 

@@ -120,6 +120,10 @@ class Inbox:
         return Reader(io.BytesIO(data.getvalue())).load()
 
 
+def read_below(folder: Path) -> dict[Path, File]:
+    return {path: File.read(path) for path in _files([folder])}
+
+
 def _files(folders: Iterable[Path]) -> Iterator[Path]:
     found = (Path(parent, name) for folder in folders for parent, _, names in os.walk(folder) for name in sorted(names))
     return (path for path in found if path.is_file() and not path.is_symlink())

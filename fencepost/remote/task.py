@@ -16,8 +16,7 @@ from cluster.registry import UnknownNameError
 from fencepost.remote import inputs, mirror, requirements
 from fencepost.remote.mirror import Mirror
 from fencepost.remote.requirements import Requirements
-from fencepost.remote.results import Outbox, Parcel
-from fencepost.run_folder import RunFolder
+from fencepost.remote.results import Outbox, Parcel, read_below
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.credentials import CredentialError
 from fencepost.workers.calls import Link, find_modules
@@ -49,7 +48,7 @@ class _MirroredLink(Link):
     def __init__(self, connection: Connection, copy: Mirror, store: Path) -> None:
         super().__init__(connection)
         self._mirror = copy
-        self._store = RunFolder(store)
+        self._store = store
         self._outbox = Outbox(store)
         self._outbox.skip(self._outbox.left())  # the scenario may be that of a stored run
 
@@ -62,9 +61,9 @@ class _MirroredLink(Link):
     def fetch(self, folders: Sequence[Path]) -> None:
         for folder in folders:
             folder.mkdir(parents=True, exist_ok=True)
-            files = self.at_home(self._store.read_files, folder) or {}
-            self._store.write_files(files)
-            self._outbox.skip(map(Path, files))
+            for path, file in (self.at_home(read_below, folder) or {}).items():
+                file.write(path)
+                self._outbox.skip([path.relative_to(self._store)])
 
     def deliver(self, folders: Iterable[Path], *, final: bool = False) -> None:
         self.ask(Parcel(self._outbox.changes(folders, with_data=final), self._outbox.left() if final else None))

@@ -119,10 +119,12 @@ def end_with_caller() -> None:
     """Terminate this process when the program that started it dies, which shows as EOF on standard input."""
     if os.environ.pop(CALLED, None) is None:
         return
+    caller = os.dup(0)
+    devnull = os.open(os.devnull, os.O_RDWR)
+    os.dup2(devnull, 0)  # a child that reads its standard input would wait for ever
 
     def wait() -> None:
-        os.read(0, 1)
-        devnull = os.open(os.devnull, os.O_WRONLY)
+        os.read(caller, 1)
         for output in (1, 2):  # writing to the closed pipes would raise
             os.dup2(devnull, output)
         os.kill(os.getpid(), signal.SIGTERM)

@@ -1,6 +1,7 @@
 """Other Pythons, other systems (imitated by removing what they lack) and projects whose names clash with ours."""
 
 import os
+import socket
 import subprocess
 import sys
 from types import SimpleNamespace
@@ -82,7 +83,9 @@ async def test_clients_are_forked_on_a_python_without_pidfd_open(monkeypatch):
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     assert Launcher(fork=True).forks
     with subprocess.Popen(["sh", "-c", "sleep 0.2"]) as client:  # noqa: ASYNC220
-        await ForkedProcess(client.pid).wait()
+        reply, server = socket.socketpair()
+        server.close()
+        await ForkedProcess(client.pid, reply).wait()
         assert client.poll() == 0
 
 

@@ -6,6 +6,7 @@ import math
 import statistics
 import time
 from collections.abc import Callable
+from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -141,6 +142,7 @@ class _Background:
 
     def __init__(self, workers: LocalWorkers, attempt: Attempt, scenario: Scenario) -> None:
         interrupter = Interrupter()
+        self._call: Future[Result]
         self._call = DaemonThreadExecutor().submit(workers.call, partial(_work, attempt), scenario, interrupter)
         self.has_ended = self._call.done
         self.stop = interrupter.interrupt

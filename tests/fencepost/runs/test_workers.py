@@ -68,6 +68,7 @@ def awaits_a_signal(_, link):
 
 
 def ancestors(*_):
+    assert os.read(0, 1) == b""
     return os.getpid(), psutil.Process().parent().ppid()
 
 
