@@ -25,6 +25,7 @@ from fencepost.report.bug_entry import BugEntry
 from fencepost.results import result as results
 from fencepost.results.bug import Bug
 from fencepost.results.gap import Gap, Kind
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import Scenario
@@ -35,7 +36,6 @@ RUNS_MAX = 100
 NEVER_FAILED = "this replay has never shown the bug"
 EDITED = "the replay's file was edited after it failed"
 TIME_UP = "it would not have ended in time"
-SAME_CODE = "this code has shown the bug"
 
 
 class Result(StrEnum):
@@ -248,3 +248,10 @@ class Replay:
 
     def _count(self, shown: Shown) -> int:
         return sum(trial.shown is shown for trial in self.trials)
+
+
+def same_code(run: RunFolder) -> str:
+    """Return the doubt about a clean run whose code has shown the bug before."""
+    if compared := run.section("hosts").get("compared"):
+        return f"this code has shown the bug (compared on the hosts: {compared}; list more in `release_files`)"
+    return "this code has shown the bug"

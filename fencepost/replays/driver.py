@@ -19,10 +19,10 @@ from fencepost.replays import assignments, promise_changes, reports
 from fencepost.replays.decision import (
     EDITED,
     NEVER_FAILED,
-    SAME_CODE,
     TIME_UP,
     Replay,
     is_search,
+    same_code,
     varies,
     varies_by_seed,
 )
@@ -130,7 +130,7 @@ def _with_run(state: Replay, scenario: Scenario, outcome: Outcome, situation: in
     trial = replace(judge(outcome, state.bug or Reproduces()), situation=situation)
     state = replace(state, trials=(*state.trials, trial))
     if trial.is_clean and state.clean == 1 and reports.showed_on_code_of(scenario, outcome.folder):
-        state = replace(state, doubt=state.doubt or SAME_CODE)
+        state = replace(state, doubt=state.doubt or same_code(outcome.folder))
     return replace(state, withdrawn="" if state.seen else state.withdrawn or _given_up(state.bug, outcome))
 
 

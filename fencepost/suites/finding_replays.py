@@ -337,7 +337,7 @@ class FindingReplays:
         if finding.gone:
             replay = replace(replay, doubt="")
         elif has_bug:
-            replay = replace(replay, doubt=decision.SAME_CODE)
+            replay = replace(replay, doubt=decision.same_code(last.run))
         replay = replace(replay, withdrawn=edit)
         self.console.print(tables.row("replay", f"{finding.id}  {replay.proof}"), soft_wrap=True)
         if edit:

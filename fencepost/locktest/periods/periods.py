@@ -15,7 +15,6 @@ from checker.claims import progress, recovery, unexpected_exceptions
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.faults.traits import Unsynced, traits
 from cluster import systems
-from cluster.libraries.adapter_metadata import CLOCKS
 from cluster.places.base import DISK_FAULTS, SHAPING, Capability
 from cluster.systems.base import client_nodes
 from fencepost.locktest.cases.case_scenario import to_ns
@@ -77,8 +76,6 @@ def ruled_out(plan: Plan) -> dict[str, str]:
     reasons = {}
     if adapters.wall_clock_limit(plan.base) is not None:
         reasons[kinds.CLOCK] = "the lock does not promise to survive a clock jump"
-    elif CLOCKS in plan.subject.adapter.unpromised:
-        reasons[kinds.CLOCK] = "the adapter lists clocks as unpromised"
     if promises.fsync == "deferred" or "restart" not in promises.survives:
         losing = (kind for kind in MOVES if traits(kind).unsynced is not Unsynced.KEPT)
         reasons |= dict.fromkeys(losing, "the lock does not promise to store a write before it confirms it")

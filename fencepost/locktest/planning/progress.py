@@ -100,7 +100,7 @@ class CaseProgress(Status):
         if total and total != agenda.total:
             text += f"The number of cases changed by {agenda.total - total:+}. "
         if cut:
-            text += f"--for will leave out about {counted(len(cut), 'case')}. "
+            text += "--for will leave out some cases. "  # their number depends on reruns and on the machine's load
         if lost := self._rows_left_out(cut):
             text += f"No time for: {', '.join(lost)}."
         return text.strip()

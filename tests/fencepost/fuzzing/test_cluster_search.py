@@ -73,6 +73,11 @@ def test_a_fault_that_the_lock_need_not_survive_is_left_out_with_its_reason(proj
     assert {"clock", "power-cut"} <= periods.ruled_out(plan).keys() - set(periods.usable_kinds(plan))
 
 
+def test_a_lock_that_relies_on_its_clients_clocks_still_meets_jumps_of_the_servers(project):
+    (project / "team_client.py").write_text(ADAPTER + "    unpromised = ['clocks']\n")
+    assert "clock" not in periods.ruled_out(plan_of(scenario_in(project, "compose: compose.yaml")))
+
+
 def test_a_renewed_lease_lasts_four_times_the_longest_outage(project):
     (project / "team_client.py").write_text(ADAPTER + "    promises = {'lease': 'renewed'}\n")
     plan = plan_of(scenario_in(project, "compose: compose.yaml"))
