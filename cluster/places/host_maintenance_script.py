@@ -610,6 +610,9 @@ def main() -> None:
         "end": end,
         "clear": clear,
     }
+    if command in ("turn", "end"):  # they must outlast a dropped connection, even with KillUserProcesses=yes
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)
     if command in silent:
         silent[command](*arguments)
     else:

@@ -70,7 +70,8 @@ class AuditedRun:
         if self.planted:
             return
         if not self.tied:
-            yield "other code than --subject was tested"
+            differences = self.entry.folder and RunFolder(self.entry.folder).section("hosts").get("differences")
+            yield "other code than --subject was tested" + (f" ({differences})" if differences else "")
         if self.open_bug:
             yield "a run showed a known open bug"
         if self.scope and self.scope.test.unsupported:

@@ -38,6 +38,8 @@ STATE_POLL_S = 0.002
 #: The port is on this machine, so only a packet filter makes a connection take this long.
 CONNECT_BUDGET_S = 0.3
 PORT_POLL_S = 0.05
+#: For a server that ignored the SIGTERM which ended its start script.
+LAST_KILL_BUDGET_S = 1.0
 
 _REMEDY = "`launch` must run the server itself in the foreground; on hosts, set `systemd_unit` or `run_as`"
 
@@ -102,7 +104,11 @@ class NodeProcess:
         """Return `state`, unless the server has outlived the node's process. It then runs, and no fault reaches it."""
         deadline = time.monotonic() + STOP_BUDGET_S  # a script may exit before the server that it has started
         while self._escaped is None and await self._serves_while_dead():
-            if time.monotonic() > deadline:
+            if time.monotonic() > deadline and self._terminating and self.pid is not None:
+                self._terminating, deadline = False, time.monotonic() + LAST_KILL_BUDGET_S
+                with contextlib.suppress(OSError):
+                    os.killpg(self.pid, signal.SIGKILL)
+            elif time.monotonic() > deadline:
                 ended = f"the command of {self._node} {self._describe_state()}"
                 self._escaped = f"{ended}, but its server still accepts connections at {self._serves}. {_REMEDY}"
             await asyncio.sleep(PORT_POLL_S)
