@@ -14,7 +14,8 @@ On changed code, another mistake contradicts a finding, and so does a diagnosis 
 appear together can still share a finding. A fix parts them: once a cluster's replay passes, violations that do not
 resemble its example are another bug. So is, on any code, a cluster's more severe violation without the same diagnosis.
 
-A failed `expect` is a demand of its story's author, so it shares a finding with nothing else.
+A failed `expect` is a demand of its story's author, so it shares a finding with nothing else. Nor does a story
+join a finding beside which it has passed (`passed_stories`).
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from checker.claims import asserted
+from fencepost.findings import passed_stories
 from fencepost.findings.finding import Finding, FurtherId, Size
 from fencepost.findings.sightings import Sighting
 from fencepost.results import bug_marks, expectations, former_ids, same_bug
@@ -108,6 +110,7 @@ class Filing:
 
     def _candidates(self, sighting: Sighting, violation: Bug) -> Iterator[Finding]:
         known = [finding for finding in self.known.values() if finding.id not in self._fixed]
+        known = [finding for finding in known if not passed_stories.rule_out(finding, sighting)]
         yield from (finding for finding in known if finding.id_of(violation.signature))
         yield from (finding for finding in known if _has_expectation(finding, violation))
         yield from (finding for finding in known if _spans(finding, violation) and _fits(finding, sighting, violation))

@@ -105,6 +105,17 @@ class FurtherId:
 
 
 @dataclass(frozen=True, slots=True)
+class StoryRun:
+    """A story of a suite that has shown a bug, or else passed on a `build` with `settings` that had it."""
+
+    name: str
+    digest: str
+    build: str
+    settings: str
+    showed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Finding:
     """One bug, named after the signature under which it first showed, and its counts in each suite run.
 
@@ -146,6 +157,7 @@ class Finding:
     record: tuple[Tally, ...] = ()
     #: What that step demands, if the bug is a failed `expect`. Earlier releases' signatures lack that.
     expectation: str = ""
+    stories: tuple[StoryRun, ...] = ()
 
     @property
     def id(self) -> str:

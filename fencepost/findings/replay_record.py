@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from fencepost.evidence import Evidence
-from fencepost.scenario import Scenario
+from fencepost.run_folder import RunFolder
+from fencepost.scenario import Scenario, ScenarioError, read
 from fencepost.scenario.writer import to_plain
 
 #: The fields of a scenario file that decide how often it shows a bug.
@@ -45,6 +46,15 @@ def story_id(story: Scenario) -> str:
         del fields["workload"]["keepers"]
     plot = json.dumps([fields.get(name) for name in _PLOT], sort_keys=True, default=str)
     return hashlib.sha256(plot.encode()).hexdigest()[:12]
+
+
+def story_of(run: RunFolder) -> str:
+    """Return the `story_id` of a stored run; empty if it has no steps."""
+    try:
+        scenario = read(run.scenario)
+    except ScenarioError:
+        return ""
+    return story_id(scenario) if scenario.workload.steps else ""
 
 
 def added(record: Sequence[Tally], tally: Tally) -> tuple[Tally, ...]:

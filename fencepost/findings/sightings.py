@@ -16,8 +16,8 @@ from checker.severity import proves_itself, worst_first
 from cluster.code_identity import build_digests, without_aliases
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document
-from fencepost.findings import accepted
-from fencepost.findings.finding import Finding, SuiteRunCounts
+from fencepost.findings import accepted, replay_record
+from fencepost.findings.finding import Finding, StoryRun, SuiteRunCounts
 from fencepost.results.bug import Bug
 from fencepost.results.of_run import below_floor
 from fencepost.results.signature import TEST_KINDS, Signature, lock_of
@@ -78,6 +78,15 @@ class Sighting:
         digest = build_digests(self.run.components())
         return "" if digest[2] == digest[0] else digest[2]
 
+    @cached_property
+    def story(self) -> StoryRun | None:
+        """Its story, if it is one of the suite's own."""
+        digest = "" if self.bug or self.is_replay else replay_record.story_of(self.run)
+        return StoryRun(self.entry.name, digest, self.content or self.build, self.settings) if digest else None
+
+    def has_code(self, build: str, settings: str) -> bool:
+        return build in self._builds and settings == self.settings
+
     def has_code_that_showed(self, finding: Finding) -> bool:
         if any(tally.has_bug and tally.code == (self.build, self.settings) for tally in finding.record):
             return True
@@ -86,7 +95,7 @@ class Sighting:
     def has_code_of(self, night: SuiteRunCounts) -> bool:
         """Return whether this run tested what an earlier suite run did."""
         if night.settings:
-            return night.settings == self.settings and not self._builds.isdisjoint([night.build, night.content])
+            return self.has_code(night.build, night.settings) or self.has_code(night.content, night.settings)
         # Earlier releases stored no settings, and the oldest no build either.
         release, revision, _ = accepted.newest([self.run])
         builds = self._builds

@@ -31,7 +31,7 @@ from checker.claims import asserted
 from checker.history import Event
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import write_json, write_text
-from fencepost.findings import accepted, replay_record
+from fencepost.findings import accepted, passed_stories, replay_record
 from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
 from fencepost.findings.finding import Finding, State, SuiteRunCounts
@@ -202,6 +202,8 @@ class _Night:
         }
 
     def update(self, seen: Sequence[Seen], *, announce: bool) -> Update:
+        stored = list(self._stored.values())
+        seen = [(run, passed_stories.with_own_id(violation, run, stored)) for run, violation in seen]
         before = {name: self._before(finding) for name, finding in self._stored.items()}
         drafts = {name for name, finding in before.items() if self._is_filed_again(finding, seen)}
         result = Update({name: finding for name, finding in before.items() if name not in drafts})
@@ -216,19 +218,25 @@ class _Night:
         for name, finding in result.known.items():
             changed, causes = _with_causes(finding, [violation for _, violation in filed.get(name, ())])
             if (counts := self._counts(changed, filed.get(name, []), result)) is None:
-                result.known[name] = self._stored[name]
+                self._store(self._stored[name], (), result)
                 continue
             counts = replace(counts, causes=causes or counts.causes)
             if self._stamp.provisional and changed.nights:  # the final filing compares with what was known before
                 changed = replace(changed, marks=self._stored[name].marks)
-            result.known[name] = self._with_night(changed, counts, filed.get(name, ()), announce=announce)
+            changed = self._with_night(changed, counts, filed.get(name, ()), announce=announce)
             result.counted.append(name)
-            with result.writing(self._folder):
-                save(self._folder, result.known[name])
+            self._store(changed, filed.get(name, ()), result)
         if result.problem is None:
             for name in drafts - result.known.keys():  # the whole test has made them part of another finding
                 shutil.rmtree(self._folder / name, ignore_errors=True)
         return result
+
+    def _store(self, finding: Finding, seen: Sequence[Seen], result: Update) -> None:
+        """Save a finding that was counted, or beside which a further story has passed, perhaps in another suite."""
+        result.known[finding.id] = noted = passed_stories.noted(finding, (run for run, _ in seen), self._sightings)
+        if finding.id in result.counted or noted.stories != finding.stories:
+            with result.writing(self._folder):
+                save(self._folder, noted)
 
     def _replaced(self, name: str) -> list[SuiteRunCounts]:
         """Return a finding's counts that are provisional, or from before this suite run was resumed."""

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass
 from enum import StrEnum
+from itertools import filterfalse
 from math import comb, sqrt
 from typing import Any
 
@@ -21,6 +22,8 @@ from cluster.code_identity import build_digests
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
 from fencepost.findings.replaced_cases import is_replaced
+from fencepost.findings.replay_record import story_of
+from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.seeded_runs import name_of_test
 from fencepost.results import same_bug
 from fencepost.results.bug import Bug
@@ -123,8 +126,14 @@ def _row(scenario: str, before: Sequence[Run], after: Sequence[Run]) -> Row:
         return Row(scenario, _rate(before), _rate(after))
     earlier = bugs_of(before)
     later = bugs_of(after)
-    new = _distinct(bug for bug in later if not any(same_bug.covers(old, bug) for old in earlier))
-    known = _distinct(bug for bug in later if any(same_bug.covers(old, bug) for old in earlier))
+    # Several stories can have one name. What one of them showed does not explain the failure of another.
+    passed = {story_of(RunFolder(run.path)) for run in before if run.path and earlier and later} - {""}
+    passed -= {story_of(RunFolder(old.folder)) for old in earlier if passed}
+
+    def is_known(bug: Bug) -> bool:
+        return any(same_bug.covers(old, bug) for old in earlier) and story_of(RunFolder(bug.folder)) not in passed
+
+    new, known = _distinct(filterfalse(is_known, later)), _distinct(filter(is_known, later))
     gone = _distinct(old for old in earlier if not any(same_bug.across_runs(old, bug) for bug in later))
     fixed = tuple(bug for bug in gone if _is_fixed(bug, after))
     unseen = tuple(bug for bug in gone if bug not in fixed)
