@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from dataclasses import replace
 
+import checker
 from checker.claims import asserted
+from checker.history import HistoryError
 from fencepost.atomic_files import document
 from fencepost.evidence import Evidence
+from fencepost.exits import UserError
 from fencepost.findings import replay_record, sightings
 from fencepost.findings.finding import Finding
 from fencepost.replays import promise_changes
@@ -16,9 +20,9 @@ from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry
 from fencepost.results.signature import TEST_KINDS
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results.repro_file import bug_of, is_about
+from fencepost.runs.results.repro_file import bug_of, is_about, with_chances
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.reproduces import Reproduces
 
 
@@ -32,6 +36,10 @@ def wanted(scenario: Scenario, entry: BugEntry | None = None) -> Reproduces | No
         bug = replace(bug, is_edited=scenario.reproduces.is_edited)
     if bug is None or (report := directory_of(scenario)) is None or bug.promises:
         return bug
+    if not bug.across:  # earlier releases did not record that
+        with contextlib.suppress(OSError, HistoryError, ScenarioError, UserError):
+            stored, history = StoredRun(report), checker.read(report.history)
+            bug = with_chances(bug, stored.results or stored.judge(history, stored.planned_rules), history.events)
     return replace(bug, promises=promise_changes.recorded(report))
 
 

@@ -13,7 +13,7 @@ from fencepost.diagnosis import first_violations
 from fencepost.exits import Exit
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
-from fencepost.results import own_steps, same_bug
+from fencepost.results import fair_replay, own_steps, same_bug
 from fencepost.runs.interrupts import TIME_WAS_UP
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome
@@ -67,7 +67,7 @@ def judge(outcome: Outcome, bug: Reproduces) -> Trial:
         return Trial(outcome, Shown.NO_VERDICT, reason="the run stopped at a violation that later events exempted")
     if outcome.exit is Exit.UNKNOWN:
         return Trial(outcome, Shown.NO_VERDICT, reason=_doubt(results, *results.claims) or "every check was skipped")
-    if reason := _what_is_missing(results, bug):
+    if reason := _what_is_missing(outcome, results, bug):
         return Trial(outcome, Shown.DID_NOT_HAPPEN, reason=reason)
     return Trial(outcome, Shown.NOTHING)
 
@@ -76,7 +76,7 @@ def _violation(outcome: Outcome, results: Results, bug: Reproduces) -> Trial:
     entries = bug_entry.read(outcome.folder.path)
     violated = [*results.violated, *(entry.claim for entry in entries)]
     if not _is_same(bug, violated, entries) or _is_another_expectation(results, bug):
-        reason = _early_end(outcome, results, bug) or _what_is_missing(results, bug)
+        reason = _early_end(outcome, results, bug) or _what_is_missing(outcome, results, bug)
         return Trial(outcome, Shown.OTHER_BUG, None, tuple(entries), reason)
     same = [entry for entry in entries if _is_same(bug, [entry.claim], [entry])]
     own = min(same, key=lambda entry: entry.diagnosis != bug.diagnosis) if same else _new_entry(outcome, results, bug)
@@ -117,7 +117,7 @@ def _is_same(bug: Reproduces, violated: list[str], entries: list[BugEntry]) -> b
     return any(same_bug.in_a_replay(entry, violated, entries) for entry in known)
 
 
-def _what_is_missing(results: Results, bug: Reproduces) -> str:
+def _what_is_missing(outcome: Outcome, results: Results, bug: Reproduces) -> str:
     """Return why the run could not have shown the bug; empty if it could."""
     if results.coverage_short:
         return _doubt(results, COVERAGE) or "too little was tested"
@@ -129,7 +129,8 @@ def _what_is_missing(results: Results, bug: Reproduces) -> str:
             return f"the check {check} did not run"
         if result.verdict is Verdict.NOT_PROMISED or (result.verdict in NEUTRAL and result.exempted):
             return f"a known limit exempts the whole run from the check '{vocabulary.check(check)}'"
-    return ""
+    story = outcome.folder.history if outcome.scenario.workload.steps else None
+    return fair_replay.missing(bug.checks[0], bug.across, results.chances, story) if bug.checks else ""
 
 
 def _doubt(results: Results, *checks: str) -> str:

@@ -11,12 +11,13 @@ from typing import Any
 
 import yaml
 
+from checker.chance_counts import FAILOVER, NO_FAULT
 from checker.claims.catalog import CATALOG
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of
 from nemesis.kinds import KINDS
 
-FIELDS = ("bug", "checks", "seen", "needs", "not_with", "step")
+FIELDS = ("bug", "checks", "seen", "needs", "not_with", "step", "across")
 #: The field with a digest of the story that failed. Only a `repro.yaml` has it.
 DIGEST = "digest"
 #: The fields of a scenario file that decide whether it can show a bug.
@@ -43,6 +44,8 @@ class Reproduces:
     promises: Mapping[str, Any] = field(default_factory=dict, compare=False)
     #: Whether the file's story is not the one that failed.
     is_edited: bool = field(default=False, compare=False)
+    #: The kinds of fault across which a clean run needs a chance of violating the first of the `checks`.
+    across: tuple[str, ...] = ()
 
     def with_rate(self, seen: int, runs: int) -> Reproduces:
         return replace(self, seen=seen, runs=runs)
@@ -50,7 +53,7 @@ class Reproduces:
     def to_dict(self) -> dict[str, Any]:
         rate = f"{self.seen} of {self.runs}" if self.runs else NOT_TRIED
         values = self.diagnosis, list(self.checks), rate, list(self.needs), list(self.not_with), self.step
-        return {name: value for name, value in zip(FIELDS, values, strict=True) if value}
+        return {name: value for name, value in zip(FIELDS, (*values, list(self.across)), strict=True) if value}
 
 
 def digest(scenario: yaml.Node) -> str:
@@ -79,6 +82,7 @@ def read(item: Item, scenario: Item) -> Reproduces:
         fields.get("not_with", _faults, ()),
         fields.get("step", value_parsers.text("the ID of a step"), ""),
         is_edited=bool(failed) and failed != digest(scenario.node),
+        across=fields.get("across", lambda kinds: kinds.each("faults", one_of((*KINDS, FAILOVER, NO_FAULT))), ()),
     )
 
 

@@ -16,10 +16,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from checker.chance_counts import ANY, NO_FAULT
 from checker.faults.exemptions import STARVATION
 from checker.severity import is_safety
 from checker.verdict import NEUTRAL, Verdict
 from fencepost.exits import UserError
+from fencepost.results import fair_replay
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import ScenarioError, hosts_file, shipped, suite_file
@@ -105,7 +107,9 @@ def run_entry(
     entry = entry_of(file, outcome, time.monotonic() - began)
     if one.server_version is not None:
         entry = replace(entry, message=f"server {one.server_version}: {entry.message}")
-    return (entry if one.version is None else for_newer_release(one.version, entry)), outcome.signal is not None
+    if one.version is not None:
+        entry = for_newer_release(one.version, entry, _no_chance(outcome))
+    return entry, outcome.signal is not None
 
 
 def _starved(outcome: Outcome) -> bool:
@@ -135,13 +139,22 @@ def entry_of(file: Path, outcome: Outcome, seconds: float) -> Entry:
     )
 
 
-def for_newer_release(version: str, entry: Entry) -> Entry:
+def _no_chance(outcome: Outcome) -> str:
+    """Return why the run could not have shown the violation that its scenario expects; empty if it could."""
+    if outcome.status is not Status.UNMET or outcome.results is None:
+        return ""
+    story = outcome.folder.history if outcome.scenario.workload.steps else None
+    return fair_replay.missing(outcome.scenario.expect.invalid[0], (ANY, NO_FAULT), outcome.results.chances, story)
+
+
+def for_newer_release(version: str, entry: Entry, no_chance: str = "") -> Entry:
     """Adjust the result of a run with a newer library release than its scenario names.
 
-    If the expected violation no longer occurs, the run passes and the bug counts as fixed.
+    If the expected violation no longer occurs, the run passes. The bug counts as fixed if it had its chance.
     """
     if entry.status is Status.UNMET and (entry.results or {}).get("verdict") == Verdict.VALID:
-        return replace(entry, status=Status.PASSED, planted=False, message=f"fixed in {version}: every check passed")
+        message = f"not seen in {version}, but {no_chance}" if no_chance else f"fixed in {version}: every check passed"
+        return replace(entry, status=Status.PASSED, planted=False, message=message)
     return replace(entry, message=f"with {version}: {entry.message}")
 
 

@@ -288,6 +288,7 @@ class Reduction:
         fits_example = finding.claim == self._finding.claim or self._diagnosis in (None, entry.diagnosis)
         diagnosis = entry.diagnosis if fits_example else ""
         bug = Reproduces(checks, diagnosis, found.seen, len(found.performances), found.needs, found.not_with)
+        bug = repro_file.with_chances(bug, outcome.results, checker.read(folder.history).events)
         scenario = replace(self._story(found.outline, found.rounds), reproduces=bug)
         if scenario.place == "sim":  # there the seed makes the failure certain
             scenario = replace(scenario, seed=outcome.scenario.seed)

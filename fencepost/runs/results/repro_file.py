@@ -10,6 +10,7 @@ from typing import cast
 
 import yaml
 
+from checker import Results
 from checker.claims.catalog import CATALOG
 from checker.history import Event
 from cluster import places
@@ -17,6 +18,7 @@ from cluster.redaction import mask
 from fencepost.atomic_files import write_text
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results import fair_replay
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario, ScenarioError, override
@@ -47,6 +49,13 @@ def bug_of(entry: BugEntry) -> Reproduces:
     return Reproduces((entry.claim,) if entry.claim in CATALOG else (), entry.diagnosis)
 
 
+def with_chances(bug: Reproduces, results: Results | None, events: Sequence[Event]) -> Reproduces:
+    """Return the bug with the chances that a clean run needs, given a run that has shown it."""
+    if results is None or not bug.checks:
+        return bug
+    return replace(bug, across=fair_replay.spanned(bug.checks[0], results, events))
+
+
 def describe_run(outcome: Outcome, scenario: Scenario, events: Sequence[Event]) -> None:
     """Write the `repro.yaml` of a run whose entries are stored. `scenario` has its faults as they occurred."""
     if places.loop_factory(scenario.place) is None:  # a simulation repeats its elections
@@ -58,7 +67,7 @@ def describe_run(outcome: Outcome, scenario: Scenario, events: Sequence[Event]) 
         if known.is_edited and entries:  # now it has failed itself
             scenario = replace(scenario, reproduces=replace(known.with_rate(0, 0), is_edited=False))
     elif entries:
-        scenario = replace(scenario, reproduces=bug_of(entries[0]))
+        scenario = replace(scenario, reproduces=with_chances(bug_of(entries[0]), outcome.results, events))
     write(outcome.folder.repro, scenario)
     bug_report.update_scenario(outcome.folder)
 
@@ -73,7 +82,7 @@ def describe_case(outcome: Outcome, events: Sequence[Event], *, on_used_cluster:
     text = file.read_text("utf-8")
     if not entries or "\nreproduces:" in text:
         return
-    bug = bug_of(entries[0])
+    bug = with_chances(bug_of(entries[0]), outcome.results, events)
     ran = outcome.scenario
     scenario = with_roles(ran, events) if ran.workload.steps and not on_used_cluster else ran
     title = text.partition("\n")[0].removeprefix("# ") if text.startswith("# ") else ""
