@@ -39,6 +39,17 @@ class RunFolder(msgspec.Struct, frozen=True):
         return parent if kept else RunFolder(path)
 
     @property
+    def whole(self) -> RunFolder:
+        """The test that this is a case of, or else this directory."""
+        test = RunFolder(self.path.parent.parent)
+        return test if test.cases == self.path.parent and test.is_run() else self
+
+    @property
+    def in_store(self) -> str:
+        """Its path within its store."""
+        return self.path.relative_to(self.whole.path.parent.parent).as_posix()
+
+    @property
     def history(self) -> Path:
         return self.path / "history.jsonl"
 
