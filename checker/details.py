@@ -50,6 +50,8 @@ class Details(msgspec.Struct, frozen=True):
     renewals: tuple[int, ...] = ()
     #: A renewal that succeeded although its lease had ended.
     late_renewal: int | None = None
+    #: A renewal that was under way at the rival's grant. Either of the two may have come first at the server.
+    crossed_renewal: int | None = None
     lease_ended_s: float | None = None
     witness: Witness = Witness()
 

@@ -34,7 +34,7 @@ def header(lines: Sequence[str]) -> slice | None:
 
 def message(lines: Sequence[str]) -> str:
     """Return a program's dying message without its numbers, which differ each time; empty if there is none."""
-    return without_numbers(_dying_message(lines))
+    return without_numbers(dying_message(lines))
 
 
 def without_numbers(text: str) -> str:
@@ -42,7 +42,8 @@ def without_numbers(text: str) -> str:
     return " ".join(_NUMBERED.sub("N", text).split())[:MESSAGE_CHARACTERS]
 
 
-def _dying_message(lines: Sequence[str]) -> str:
+def dying_message(lines: Sequence[str]) -> str:
+    """Return the panic, uncaught exception or fatal line in the end of a log; empty if there is none."""
     if (found := header(lines)) is not None:
         announced = _HEADER.search(" ".join(lines[found]))
         assert announced is not None

@@ -105,6 +105,11 @@ def is_declined(request: Record, reply: str | None) -> bool:
     return reply in _NO_EFFECT and request.label not in _UPSERTS
 
 
+def shows_change(request: Record, reply: str | None) -> bool:
+    """Return whether a reply says that its request changed something. A status such as 200 does not."""
+    return may_write(request) and verb(request) != "SELECT" and reply in ("1", "OK", "ok", file_operations.DONE)
+
+
 def is_error(reply: str | None) -> bool:
     return bool(_ERROR.fullmatch(reply or ""))
 

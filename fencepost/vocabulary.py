@@ -28,7 +28,6 @@ FIXES = {
     "check then act": "check and write in one server step: a script, a transaction or a condition",
     "release without an owner check": "store a random owner per acquire; compare and delete in one server step",
     "renewal without an owner check": "extend only if the stored owner matches, in one step, and report a refusal",
-    "a refused acquire that writes": "change the lock and its expiry only if this acquire got it",
     "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
     "an empty lock file": "write the owner to a temporary file and link() it into place, so that it is never empty",
     "a grant without a write": "a read only shows that the lock was free: acquire it again after the wait",
@@ -39,9 +38,11 @@ FIXES = {
     "no local deadline": "keep a local monotonic deadline, one lease after the last successful renewal was sent",
     "client clocks": "let the server's clock decide when a lease has expired",
     "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
-    "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",
     "a lease that starts before the wait": "start the lease when the lock is granted, and not before the first attempt",
     "a session without a heartbeat": "renew the session in the background, several times within its timeout",
+    # Only the stored tests of earlier releases name these.
+    "a refused acquire that writes": "change the lock and its expiry only if this acquire got it",
+    "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",
 }
 #: The fixes that differ for a file lock, which has no server to make a step atomic.
 FILE_FIXES = {

@@ -248,6 +248,9 @@ def _what_happened(
         if after is not None and lease_end <= later.shown:
             seen |= {"late_renewal": after.index, "lease_ended_s": lease_end[0] / NANOSECONDS}
             sentence = f"{_who(holder, narrator)} renewed {key} after losing it to {_who(rival, narrator)}"
+        elif before is not None and _rests_on_unanswered(before, earlier, begun, later.shown, operations, terms):
+            seen["crossed_renewal"] = before.index
+            sentence = f"{_who(rival, narrator)} acquired {key} while {holders[0]} renewed it, and both succeeded"
         elif later.shown < lease_end < NEVER and not clash.beside:
             left_s = seen["lease_left_s"] = (lease_end[0] - later.shown[0]) / NANOSECONDS
             left = f"{left_s:.1f} s" if left_s >= 1 else f"{left_s * 1000:.0f} ms" if left_s >= 0.001 else "under 1 ms"
@@ -257,6 +260,14 @@ def _what_happened(
         sentence = f"{narrator.who(rival)} acquired {key} with the stale token {rival.token}"
         return f"{sentence}, after {narrator.who(holder)} had held it with token {holder.token}", {"stale_token": True}
     return f"{_who(holder, narrator)} and {_who(rival, narrator)} must have held {key} at the same time", {}
+
+
+def _rests_on_unanswered(
+    renewal: Operation, hold: Hold, begun: Moment, moment: Moment, operations: _Cited, terms: LeaseTerms
+) -> bool:
+    """Return whether a lease reached `moment` only by a renewal that had no answer by then."""
+    without_it, _ = _lease_at(hold, begun, (renewal.invoke.time, renewal.index), operations, terms)
+    return renewal.end > moment[1] and without_it <= moment
 
 
 def _lease_at(

@@ -162,31 +162,13 @@ class Blame(Exchanges):
             if call.f == "acquire" or call.reason is Reason.STAGED or not self.held_until < start_of(call) < end:
                 continue
             own = self.client(call) == self.client(holder)
-            if not own and (call.key not in (holder.key, "") or call.f == LOST):
-                continue
-            if call.key not in (holder.key, "") and self._spares_other_locks(call.f):
+            if call.key not in (holder.key, "") or (call.f == LOST and not own):
                 continue
             # A holder can end its grant without a request: it can stop its renewals, or close a file.
             silent = own and (call.f != LOST or self.on_files)
             if silent or not self.wire or not all(map(self.changed_nothing, self.lock_requests(call))):
                 found.append(call)
         return sorted(found, key=start_of)
-
-    def _spares_other_locks(self, action: str) -> bool:
-        """Return whether some other grant still excluded clients after its holder made this call on another lock."""
-        assert self.overlap is not None
-        calls = [call for call in self.history.operations if call.f == action and call.outcome == "ok"]
-        for key in self.history.by_key.keys() - {self.overlap[0].key}:
-            acquires = (call for call in self.history.by_key[key] if call.f == "acquire")
-            grant = None
-            for acquire in acquires:
-                if acquire.outcome == "ok":
-                    grant = acquire
-                elif grant is not None and refused(acquire) and self.client(acquire) != self.client(grant):
-                    between = (call for call in calls if grant.end < call.index and call.end < acquire.index)
-                    if any(call.key != key and self.client(call) == self.client(grant) for call in between):
-                        return True
-        return False
 
     @cached_property
     def late_call(self) -> tuple[Operation, int] | None:
@@ -238,12 +220,12 @@ class Blame(Exchanges):
         The checker names the first that began so late. An earlier one whose write was still under way has given the
         lock back to its old holder, and then even a careful renewal succeeds.
         """
-        if (position := self.details.late_renewal) is None:
+        if (position := self.details.late_renewal) is None and self.details.crossed_renewal is None:
             return None
         cited = [one for one in self.history.operations if one.index in (*self.details.renewals, position)]
         lost = OPEN if self.overlap is None else self.decided(self.overlap[1])
         overtaken = (one for one in cited if any((self.arrival(write) or 0) > lost for write in self.writes(one)))
-        return next(overtaken, next(reversed(cited), None))
+        return next(overtaken, None if position is None else next(reversed(cited), None))
 
     @cached_property
     def last_holder(self) -> Operation | None:
@@ -298,30 +280,6 @@ class Blame(Exchanges):
             if (unlock := self.unlock_elsewhere(grant, release)) is not None:
                 return unlock
         return None
-
-    @cached_property
-    def late_clean_up(self) -> Record | None:
-        """A write with which an acquire reacted to a failed request, if it arrived during another client's grant."""
-        failed = self.targeted
-        if self.overlap is None or failed is None or (call := self.sender(failed)) is None:
-            return None
-        if call.f != "acquire" or call.outcome == "ok" or not self.failed(failed, call):
-            return None
-        later = (one for one in self.lock_requests(call) if one.index > failed.index and one.label != failed.label)
-        writes = (one for one in later if not self.is_harmless(one))
-        end = self.decided(self.overlap[1])
-        return next((one for one in writes if self.held_until < (self.arrival(one) or 0) < end), None)
-
-    @cached_property
-    def refused_deletion(self) -> Record | None:
-        """The request with which the last refused acquire deleted something, although it had stored nothing."""
-        if not self.refusals or self.on_files:  # a client rightly removes a lock file that it takes for stale
-            return None
-        writes = self.writes(self.refusals[-1])
-        accepted = next((request for request in writes if not self.is_harmless(request)), None)
-        if accepted is None or accepted is writes[0] or self.reply(accepted) is None:
-            return None
-        return accepted if effects.deletes(accepted) else None
 
     @cached_property
     def second_creation(self) -> Record | None:
@@ -380,35 +338,45 @@ class Blame(Exchanges):
         if (suspect := self.suspected_release) is None:
             return self.stale_removal
         call = self.sender(suspect)
-        if call is not None and call.outcome == "fail" and self._follows_stale_renewal(call):
-            return None  # both calls say that they changed nothing, so either may have ended the grant
         earlier = (request for request in (self.writes(call) if call else ()) if request.index < suspect.index)
         during = (request for request in earlier if (self.arrival(request) or 0) > end_of(self.grants[0]))
         return next((one for one in (suspect, *during) if not self.changed_nothing(one)), None)
 
-    def _follows_stale_renewal(self, release: Operation) -> bool:
-        """Return whether the client's last call was a renewal that may have changed the lock during the lost grant."""
-        own = (call for call in self.history.by_key[release.key] if self.client(call) == self.client(release))
-        last = next((call for call in reversed(list(own)) if call.index < release.index), None)
-        writes = self.writes(last) if last is not None and last.f == "renew" else ()
-        during = (write for write in writes if (self.arrival(write) or 0) > end_of(self.grants[0]))
-        return not all(map(self.changed_nothing, during))
+    def removals(self, grant: Operation) -> list[Record]:
+        """Return the operations with which other clients removed a file that marked a grant, up to the violation."""
+        made, found = self.files_left_by(grant), []
+        for request in filter(effects.is_removal, self.wire):
+            name = effects.file_name(request)
+            # Each client has its own file with an ID in its name.
+            if "ID" in name or request.client == client_name(self.client(grant)) or not self.changed_lock(request):
+                continue
+            is_of_this_lock = (self.sender(request) or grant).key == grant.key
+            if is_of_this_lock and made.get(name, OPEN) < (self.arrival(request) or 0) < end_of(self.grants[-1]):
+                found.append(request)
+        return sorted(found, key=lambda request: self.arrival(request) or 0)
 
     @cached_property
     def stale_removal(self) -> Record | None:
         """The operation with which a former holder's release removed the file that marked its successor's grant."""
-        if self.overlap is None or not self.on_files:
+        if self.overlap is None:
             return None
         holder, rival = self.overlap
-        markers = self.files_left_by(holder)
-        for call in self.history.by_key[holder.key]:
-            if call.f != "release" or self.client(call) in (self.client(holder), self.client(rival)):
-                continue
-            for request in filter(effects.is_removal, self.requests(call)):
-                during = end_of(holder) < (self.arrival(request) or 0) < end_of(rival)
-                if during and effects.file_name(request) in markers and not self.is_harmless(request):
-                    return request
+        for request in self.removals(holder):
+            call = self.sender(request) or rival
+            is_of_former = call.f == "release" and self.client(call) != self.client(rival)
+            if is_of_former and end_of(holder) < (self.arrival(request) or 0):
+                return request
         return None
+
+    @cached_property
+    def late_removal(self) -> Record | None:
+        """A removal of the first holder's file that had begun before that file was made."""
+        if self.overlap is None:
+            return None
+        made = self.files_left_by(self.overlap[0])
+        return next(
+            (one for one in self.removals(self.overlap[0])[:1] if one.time < made[effects.file_name(one)]), None
+        )
 
     @cached_property
     def _release_of_lost_grant(self) -> Record | None:
@@ -503,9 +471,9 @@ class Blame(Exchanges):
         if self.second_creation is not None:
             return self.second_creation
         if self.targeted is not None and self.targeted.file:  # a call's last file operation only cleans up
-            return self.stale_removal or self.targeted
+            return self.stale_removal or self.late_removal or self.targeted
         renewal = self.late_renewal and self.last_request(self.late_renewal)
-        foreign = self.foreign_write or self.foreign_release or self.late_clean_up or self.refused_deletion
+        foreign = self.foreign_write or self.foreign_release or self.late_removal
         return foreign or renewal or self.stray_unlock or self.failed_release or self.targeted
 
     @cached_property

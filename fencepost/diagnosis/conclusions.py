@@ -61,8 +61,7 @@ def conclude(
     """
     found = Conclusions(hint=finding.details.advice)
     if blame is not None and (mistake := mistakes.recognize(blame) or mistake) is not None:
-        at_request = mistake.name not in (*mistakes.OF_DESIGN, mistakes.UNWRITTEN)
-        found = Conclusions(mistake=mistake, blame=blame, at_request=at_request)
+        found = Conclusions(mistake=mistake, blame=blame, at_request=_is_at_request(blame))
     if blame is not None and script is not None:
         found = _of_script(found, blame, *script)
     if mistakes.blames_client(mistake) or (found.source is not None and mistake is None):
@@ -83,10 +82,13 @@ def _of_script(found: Conclusions, blame: Blame, run: RunFolder, root: Path) -> 
     if found.mistake is not None:
         return found
     observed = (line and line.observed) or observations.observe(blame)
-    blamed = culprit.find(blame)
-    at_request = blamed is not None and blamed.call is blame.call and blame.unwritten_grant is None
-    found = replace(found, blame=blame, at_request=at_request)
+    found = replace(found, blame=blame, at_request=_is_at_request(blame))
     return replace(found, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as)
+
+
+def _is_at_request(blame: Blame) -> bool:
+    blamed = culprit.find(blame)
+    return blamed is not None and blamed.request is not None and blamed.request is blame.request
 
 
 def _may_be_server(blame: Blame, run: RunFolder) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Sequence
 from functools import cached_property
 
@@ -29,9 +31,9 @@ class Exchanges:
         self.history = history
         self.wire = wire
         self._clients = clients
-        self._records = {one.index: one for one in wire}
-        self._fates = {one.of: one for one in wire if one.kind not in ("request", "reply", "truncated")}
-        self._replies = {one.of: one for one in reversed(wire) if one.kind == "reply"}
+        self.records = {one.index: one for one in wire}
+        self.fates = {one.of: one for one in wire if one.kind not in ("request", "reply", "truncated")}
+        self.replies = {one.of: one for one in reversed(wire) if one.kind == "reply"}
 
     def client(self, call: Operation) -> int:
         return call.process % self._clients
@@ -60,21 +62,34 @@ class Exchanges:
         return next((one for one in reversed(requests) if one.label not in AFTERMATH), next(iter(requests), None))
 
     def sender(self, request: Record) -> Operation | None:
-        own = (one for one in reversed(self.history.operations) if client_name(self.client(one)) == request.client)
-        return next((one for one in own if start_of(one) <= request.time <= end_of(one)), None)
+        """Return the last call that a request's client had begun, and not ended, when it sent that."""
+        calls = self._by_client[request.client]
+        begun = reversed(range(bisect_right(calls, request.time, key=start_of)))
+        return next((calls[place] for place in begun if request.time <= end_of(calls[place])), None)
+
+    @cached_property
+    def _by_client(self) -> defaultdict[str, list[Operation]]:
+        found = defaultdict(list)
+        for call in self.history.operations:
+            found[client_name(self.client(call))].append(call)
+        return found
 
     def arrival(self, message: Record) -> int | None:
-        """Return when the proxy passed a message on, or None if no peer received it."""
-        fate = self._fates.get(message.index, message)
+        """Return when the proxy passed a message on, or None if no peer received it.
+
+        A file operation may be slow, and takes effect with its result.
+        """
+        fate = self.fates.get(message.index, message)
         received = fate is message or (fate.kind == "delivered" and not (fate.abandoned and message.kind == "reply"))
-        return fate.time if received else None
+        result = self.replies.get(message.index, fate) if message.file else fate
+        return result.time if received else None
 
     def reply(self, request: Record) -> str | None:
         """Return the label of the reply to a request, or None if there was none."""
-        return reply.label if (reply := self._replies.get(request.index)) else None
+        return reply.label if (reply := self.replies.get(request.index)) else None
 
     def reply_arrival(self, request: Record) -> int | None:
-        reply = self._replies.get(request.index)
+        reply = self.replies.get(request.index)
         return None if reply is None or self.arrival(request) is None else self.arrival(reply)
 
     def answer(self, request: Record) -> str:
@@ -88,14 +103,14 @@ class Exchanges:
     def decided(self, call: Operation) -> int:
         """Return when the server answered a call's last request; without one, when the call ended."""
         request = self.last_request(call)
-        reply = request and self._replies.get(request.index)
+        reply = request and self.replies.get(request.index)
         return end_of(call) if reply is None else reply.time
 
     @cached_property
     def targeted(self) -> Record | None:
         """The first request that a fault hit, itself or at its reply."""
-        message = self._records.get(next(iter(self._fates), None) or -1)
-        return self._records.get(message.of or -1) if message is not None and message.kind == "reply" else message
+        message = self.records.get(next(iter(self.fates), None) or -1)
+        return self.records.get(message.of or -1) if message is not None and message.kind == "reply" else message
 
     def failed(self, request: Record, call: Operation) -> bool:
         """Return whether a request got an error reply, or a fault kept its reply from the call."""
@@ -104,6 +119,13 @@ class Exchanges:
 
     def declined(self, request: Record) -> bool:
         return effects.is_declined(request, self.reply(request))
+
+    def changed_lock(self, request: Record) -> bool:
+        return effects.shows_change(request, self.reply(request))
+
+    def was_hit(self, request: Record) -> bool:
+        """Return whether a fault hit a request or its reply."""
+        return request.index in self.fates or self.replies.get(request.index, request).index in self.fates
 
     def is_read(self, request: Record) -> bool:
         return effects.is_read(request)
@@ -184,10 +206,13 @@ class Exchanges:
                 return None
         return unlocks[-1]
 
-    def files_left_by(self, grant: Operation) -> set[str]:
-        """Return the files that an acquire wrote and kept, except those on which it took one of the kernel's locks."""
+    def files_left_by(self, grant: Operation) -> dict[str, int]:
+        """Return the files that an acquire made and kept, with the time of that. Those of kernel locks do not count."""
+        made: dict[str, int] = {}
         writes = [request for request in self.writes(grant) if not self.is_harmless(request)]
-        last = {effects.file_name(request): request for request in writes}
+        for request in writes:
+            made.setdefault(effects.file_name(request), self.arrival(request) or OPEN)
+            if effects.verb(request) in ("unlink", "rmdir"):
+                del made[effects.file_name(request)]
         locked = {effects.file_name(request) for request in writes if effects.takes_kernel_lock(request)}
-        kept = {name for name, request in last.items() if effects.verb(request) not in ("unlink", "rmdir")}
-        return {name for name in kept - locked if "ID" not in name}  # each client has its own file of such a name
+        return {name: time for name, time in made.items() if name not in locked}

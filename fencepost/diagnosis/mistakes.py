@@ -24,7 +24,7 @@ from fencepost.diagnosis import dead_nodes, silent_clients
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.request_effects import AFTERMATH
 from nemesis.faults.clients import client_name
-from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
+from nemesis.kinds import CLIENT_CLOCK
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 _Entry = TypeVar("_Entry", bound="DataclassInstance")
 
 SPENT_WAIT = "a lease that starts before the wait"
+#: Earlier releases stored this mistake of a cluster, which `clusters` now diagnoses.
 UNREPLICATED = "an unreplicated grant"
 CHECK_THEN_ACT = "check then act"
 NO_HEARTBEAT = "a session without a heartbeat"
@@ -107,22 +108,6 @@ def _client_clocks(blame: Blame) -> str | None:
     return None
 
 
-def _unreplicated_grant(blame: Blame) -> str | None:
-    if blame.overlap is None or dead_nodes.false_grant(blame):
-        return None
-    first, second = blame.overlap
-    if blame.details.endless and end_of(second) - end_of(first) > (first.lease_ns or 0):
-        return None  # the holder's renewals, or its session, may have failed
-    for fault in blame.faults:
-        down = first.end < fault.start < second.end and (fault.healing is None or second.end < fault.healing)
-        known_to_others = any(refusal.index > fault.start for refusal in blame.refusals)
-        leaders = [leader.node for leader in blame.timeline.leaders if leader.index < fault.start]
-        may_have_led = not leaders or leaders[-1] in fault.targets
-        if fault.kind == KILL and down and may_have_led and not known_to_others:
-            return f"{', '.join(fault.targets)} was killed after the first grant, and was still down at the second"
-    return None
-
-
 def _spent_wait(blame: Blame) -> str | None:
     if (grant := blame.spent_wait) is None or blame.overlap is None:
         return None
@@ -164,8 +149,6 @@ def _failing_open(blame: Blame) -> str | None:
         last = blame.failed_release if call is blame.last_release else None
         if (last := last or next(reversed(requests), None)) is not None and blame.failed(last, call):
             return f"{call.f} reported success, although its last request, {last.label}, failed"
-        if _was_unanswered_and_cut_off(blame, call):
-            return f"{call.f} reported success while its client was cut off from the server"
     return None
 
 
@@ -181,12 +164,6 @@ def _was_granted_earlier(blame: Blame, acquire: Operation) -> bool:
         if seems_stored or (request.label in effects.OVERWRITES and reply == "OK"):
             return True
     return False
-
-
-def _was_unanswered_and_cut_off(blame: Blame, call: Operation) -> bool:
-    faults = (one for one in blame.timeline.active(call.index, call.index) if one.kind == CLIENT_DISCONNECT)
-    cut_off = any(client_name(blame.client(call)) in one.targets for one in faults)
-    return cut_off and not any(blame.answered(one, call) for one in blame.requests(call))
 
 
 def _blind_retry(blame: Blame) -> str | None:
@@ -214,8 +191,6 @@ def _interleaved(blame: Blame) -> str | None:
     """Describe another client's grant between two different requests of the call at fault, if there was one."""
     if (call := blame.call) is None or not (is_safety(blame.finding.claim) or call.f == "renew"):
         return None
-    if blame.late_clean_up is not None:  # a request that failed was no check
-        return None
     if blame.unwritten_grant is not None:
         return None
     arrivals = _executed_requests(blame, call)
@@ -228,9 +203,10 @@ def _interleaved(blame: Blame) -> str | None:
         acts = (request for _, request in arrivals if request.index >= act.index)
         if blame.overlap is not None and all(map(blame.changed_nothing, acts)):
             continue
-        if check.label != act.label and (blame.is_harmless(check) or not takes_permit):
+        was_read = blame.reply_arrival(check) is not None  # a request that failed was no check
+        if was_read and check.label != act.label and (blame.is_harmless(check) or not takes_permit):
             between = f"{check.label} and {act.label}"
-            return f"client {blame.client(other)} acquired the lock between {between} of one {call.f}"
+            return f"client {blame.client(other)} acquired the lock between {between} of {blame.named(call)}"
     return None
 
 
@@ -304,25 +280,12 @@ def _empty_file(blame: Blame) -> str | None:
 def _unchecked_release(blame: Blame) -> str | None:
     if (request := blame.foreign_release) is None or blame.call is None:
         return None
-    freed_nothing = blame.declined(request) and blame.call.outcome == "fail"
-    if freed_nothing or (blame.refusals and blame.held_until > (blame.arrival(request) or 0)):
+    was_refused = blame.call.outcome != "ok" and not blame.changed_lock(request)
+    if was_refused or (blame.refusals and blame.held_until > (blame.arrival(request) or 0)):
         return None
     sender, holder = blame.client(blame.call), blame.client(blame.grants[0])
     effect = "succeeded" if request.file else "reached the server"
     return f"{request.label} from client {sender} {effect} while client {holder} held the lock"
-
-
-def _refused_write(blame: Blame) -> str | None:
-    request, call, grants = blame.request, blame.call, blame.grants
-    if request is None or call is None or (call.f, call.outcome) != ("acquire", "fail") or len(grants) < 2:
-        return None
-    if blame.is_harmless(request):
-        return None
-    if request is blame.refused_deletion:
-        sender, holder = blame.client(call), blame.client(grants[0])
-        return f"{request.label} from client {sender} reached the server while client {holder} held the lock"
-    during = blame.finding.claim in EXCLUSION and end_of(grants[0]) < (blame.arrival(request) or 0) < end_of(grants[-1])
-    return f"the lock ended early after {request.label} of another client's refused acquire" if during else None
 
 
 def _unchecked_renewal(blame: Blame) -> str | None:
@@ -333,7 +296,7 @@ def _unchecked_renewal(blame: Blame) -> str | None:
         return None
     if (blame.timeline.nodes or 1) > 1 and any(renewal.index < (one.end or OPEN) for one in blame.server_faults):
         return None  # a node that had not seen the new owner may have checked the old one
-    return f"client {blame.client(renewal)} renewed the lock after losing it to client {blame.client(blame.grants[-1])}"
+    return f"{blame.named(renewal)} succeeded after the lock had changed hands"
 
 
 def _stray_unlock(blame: Blame) -> str | None:
@@ -358,7 +321,6 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     SPENT_WAIT: _spent_wait,
     "an unlock on another connection": _stray_unlock,
     "client clocks": _client_clocks,
-    UNREPLICATED: _unreplicated_grant,
     "an election that ends silently": _silent_election,
     "no local deadline": _no_deadline,
     UNWRITTEN: _grant_without_write,
@@ -370,7 +332,6 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     CHECK_THEN_ACT: _check_then_act,
     "release without an owner check": _unchecked_release,
     "renewal without an owner check": _unchecked_renewal,
-    "a refused acquire that writes": _refused_write,
     NO_HEARTBEAT: _no_heartbeat,
 }
 #: These are in no single call, so the request that a fault hit says nothing about their place.
@@ -389,6 +350,10 @@ def recognize(blame: Blame) -> Mistake | None:
 def _in_detail(mistake: Mistake, blame: Blame) -> Mistake:
     if mistake.name == CHECK_THEN_ACT and blame.second_creation is not None:
         return msgspec.structs.replace(mistake, fix=vocabulary.CREATE_EXCLUSIVELY)
+    if blame.details.crossed_renewal is not None and blame.late_renewal is not None:  # only its request shows that
+        holder, rival = map(blame.client, (blame.late_renewal, blame.grants[-1]))
+        sentence = f"Two holders: client {holder} renewed the lock after losing it to client {rival}"
+        return msgspec.structs.replace(mistake, sentence=sentence)
     if mistake.name == NO_HEARTBEAT and not blame.overlap and (silence := silent_clients.find(blame)) and silence.held:
         sentence = f"Lost lock: client {silence.client} was alive, and lost its lock without any fault"
         return msgspec.structs.replace(mistake, sentence=sentence)

@@ -14,13 +14,12 @@ from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import NamedTuple
 
-from checker.claims.catalog import EXCLUSION
 from checker.error_reasons import Reason
 from checker.history import Operation
 from checker.operations import LOST
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
-from fencepost import request_effects, secret_files
+from fencepost import secret_files
 from fencepost.diagnosis import culprit, dead_nodes, mistakes, observations
 from fencepost.diagnosis.blame import EXIT, Blame, end_of, start_of
 from fencepost.diagnosis.client_traces import Entry, Traces
@@ -97,25 +96,50 @@ def _missed_failover(blame: Blame, traces: Traces) -> Line | None:
 
 
 def _removal(blame: Blame, traces: Traces) -> Line | None:
-    if blame.finding.claim not in EXCLUSION or blame.stale_token or blame.unwritten_grant:
+    """Return the line that removed a holder's lock file."""
+    if blame.overlap is None or blame.unwritten_grant:
         return None
+    mistake = mistakes.recognize(blame)
     # A client rightly takes a stale lock over. If the run shows why the lock went stale, that is the bug.
-    observed = Observation() if mistakes.recognize(blame) else observations.observe(blame)
-    takers = blame.grants if observed.hint and observed.culprit else ()
-    removals = (
-        line for line in _removals(blame, traces) if _call_at(blame, line.client, line.entry.time) not in takers
+    went_stale = (
+        mistake.name in (mistakes.FAILING_OPEN, *mistakes.OF_DESIGN) if mistake else observations.observe(blame).hint
     )
-    return next(removals, None) or _logged_removal(blame, traces)
+    is_recorded = any(record.file for record in blame.wire)
+    for client, entry in (_recorded_removals if is_recorded else _traced_removals)(blame, traces):
+        call = _call_at(blame, client, entry.time)
+        if call is not None and call.f == "acquire" and (went_stale or not is_recorded):
+            continue
+        who = client.replace("-", " ") if call is None else blame.named(call)
+        hint = OWN_LOCKS_ONLY if call in blame.process_events else ""
+        observed = Observation(f"{who} removed a lock file that another client was using", hint)
+        return Line(client, entry, "removed another client's lock file", True, observed)
+    return None
 
 
-def _logged_removal(blame: Blame, traces: Traces) -> Line | None:
-    """Return the line of a removal that the requests prove. A trace marks its attempt, which may precede the open."""
-    if (removal := mistakes.locked_file_removal(blame)) is None:
-        return None
-    call, request = removal
-    if (entry := traces.sender(request, blame.wire, call)) is None:
-        return None
-    return Line(request.client, entry, "removed the file that another client had opened", True)
+def _recorded_removals(blame: Blame, traces: Traces) -> Iterator[tuple[str, Entry]]:
+    requests = [request for grant in blame.overlap or () for request in blame.removals(grant)]
+    if (of_locked := mistakes.locked_file_removal(blame)) is not None:
+        requests.insert(0, of_locked[1])
+    for request in requests:
+        if (entry := traces.sender(request, blame.wire, blame.sender(request))) is not None:
+            yield request.client, entry
+
+
+def _traced_removals(blame: Blame, traces: Traces) -> Iterator[tuple[str, Entry]]:
+    """Yield the removals of a file that a holder had opened. A trace marks attempts, which end by its next entry."""
+    for grant in blame.overlap or ():
+        opened = dict[str, int]()
+        for one, after in pairwise(_during(grant, blame, traces)):
+            if one.kind == line_trace.FILE and one.detail:
+                opened[one.detail] = after.time
+            elif one.kind == line_trace.REMOVAL:  # a temporary file, or a guard
+                opened.pop(one.detail, None)
+        for client in sorted(traces.by_client.keys() - {client_name(blame.client(grant))}):
+            entries = traces.between(client, start_of(grant), end_of(blame.grants[-1]))
+            for one, after in pairwise([*entries, *entries[-1:]]):
+                has_removed = one.kind == line_trace.REMOVAL and after.kind != line_trace.RAISE
+                if has_removed and one.time > opened.get(one.detail, one.time):
+                    yield client, one
 
 
 def _entered_unwritten(blame: Blame, traces: Traces) -> Line | None:
@@ -194,47 +218,10 @@ def _during(call: Operation, blame: Blame, traces: Traces) -> list[Entry]:
     return [one for one in entries if one.belongs_to(call) or call.f == EXIT]  # exit hooks belong to no call
 
 
-def _removals(blame: Blame, traces: Traces) -> Iterator[Line]:
-    """Yield the removals of a file that another client had opened or created for one of the overlapping grants."""
-    for grant in blame.grants[-2:]:
-        holder = client_name(blame.client(grant))
-        opened = dict[str, int]()
-        for one in _during(grant, blame, traces):
-            if one.kind == line_trace.FILE and one.detail:
-                opened[one.detail] = one.time
-            elif one.kind == line_trace.REMOVAL:  # a temporary file, or a guard
-                opened.pop(one.detail, None)
-        for client in sorted(traces.by_client.keys() - {holder}):
-            for one in traces.between(client, start_of(grant), end_of(blame.grants[-1])):
-                of_holder = one.kind == line_trace.REMOVAL and one.time > opened.get(one.detail, one.time)
-                if of_holder and not _removed_nothing(blame, client, one):
-                    did = f"removed the file that {blame.named(grant)} had opened"
-                    yield Line(client, one, did, True, _removed(blame, client, one))
-
-
-def _removed_nothing(blame: Blame, client: str, removal: Entry) -> bool:
-    """Return whether a removal failed. The trace has only the attempt, and the wire log its result."""
-    own = (record for record in blame.wire if (record.kind, record.client) == ("request", client))
-    requests = filter(request_effects.is_removal, own)
-    request = min(requests, key=lambda one: abs((blame.arrival(one) or one.time) - removal.time), default=None)
-    return request is not None and blame.is_harmless(request)
-
-
 def _call_at(blame: Blame, client: str, time: int) -> Operation | None:
     calls = (*blame.process_events, *blame.history.operations)
     own = (call for call in calls if client_name(blame.client(call)) == client)
     return next((call for call in own if start_of(call) <= time <= end_of(call)), None)
-
-
-def _removed(blame: Blame, client: str, removal: Entry) -> Observation:
-    call = _call_at(blame, client, removal.time)
-    who = client.replace("-", " ") if call is None else blame.named(call)
-    seen = f"{who} removed a lock file that another client was using"
-    if call in blame.process_events:
-        return Observation(seen, OWN_LOCKS_ONLY)
-    if call in blame.grants:  # it took the lock for stale, and the trace does not show why
-        return Observation(f"{seen}, and then succeeded")
-    return Observation(seen, "never remove a lock file that another client may have opened or created")
 
 
 def _waiting(call: Operation, during: Sequence[Entry]) -> Entry | None:

@@ -110,6 +110,7 @@ class AdapterChecks:
         self._unpromised = clients.adapter.unpromised
         self._timely = "timely" not in self._unpromised and not clients.adapter.makes_locks
         self._ignores_wait = False
+        self._admits_anyone = False
         self._election = clients.adapter.form == "election"
         self._short_s = _short_lease_s(clients.adapter, short_lease_s)
         self._lease_s = first_lease_s(clients.adapter, short_lease_s)
@@ -184,6 +185,7 @@ class AdapterChecks:
             yield CheckResult(what, _UNTIMELY)
         elif second.type == "ok":
             yield self._overlap(what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault")
+            self._admits_anyone = True
         elif second.error in (HELD, GAVE_UP):  # an election has no try-lock
             slow = ", although it should not have waited" if seconds > 2 and second.error == HELD else ""
             yield CheckResult(
@@ -529,6 +531,10 @@ class AdapterChecks:
         return key
 
     def _overlap(self, what: str, found: str) -> CheckResult:
+        if self._admits_anyone:  # so this grant shows nothing about a wait, a release or an expiry
+            return CheckResult(
+                what, "cannot be checked, because a second client gets the lock anyway", CheckStatus.NOTE
+            )
         return CheckResult(what, found, CheckStatus.WRONG, self._exclusion)
 
     @property

@@ -19,15 +19,15 @@ from markupsafe import Markup
 
 import checker.moved_modules  # noqa: F401
 from checker import judged_summary, severity
-from checker.claims.coverage import MINIMUM_KEYS
+from checker.claims.coverage import FAULT_KINDS, MINIMUM_KEYS
 from checker.history import Event
+from checker.operations import Operation
 from checker.options import Options
 from checker.verdict import CitedOperation, Finding, Results, name_fault
 from cluster.wire.log import Record
 from fencepost.chance_table import ChanceTable
 from fencepost.report import bug_entry, clocks, descriptions, moments, phrases, picture_svg, plot_data, run_entries
 from fencepost.report.bug_entry import BugEntry
-from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.explanation import in_reading_order
 from fencepost.report.history_view import HistoryView
 from fencepost.report.leaders import leaders
@@ -42,6 +42,12 @@ FINDINGS_MAX = 50
 OPERATIONS_MAX = 40
 #: The number of faults listed before the list is expanded.
 FAULT_ROWS = 12
+#: The counters whose own names the top of the page uses for other numbers.
+_COUNTERS = {
+    "operations": "calls with a known outcome",
+    "grants": "grants before the final phase",
+    "clients": "client faults",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +102,7 @@ def templates() -> jinja2.Environment:
 def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) -> str:
     """Return the HTML report. `results` has the shape of `results.json`; `events` may be damaged or empty."""
     view = HistoryView.of(events, about.options or Options(about.clock_error))
-    calls, checked = view.calls, results_of(results)
+    calls, checked = view.operations, results_of(results)
     violations = [finding for _, finding in in_reading_order(checked)]
     entries = _entries(violations, view, about)
     wrong = {index for entry in entries for index in entry.wrong}
@@ -123,11 +129,12 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
             warnings=checked.warnings,
             verdict=VERDICTS.get(str(results.get("verdict")), VERDICTS["unknown"]),
             verdicts=VERDICTS,
-            claims=_claims(checked, {call.invoke.index: call for call in calls}),
+            claims=_claims(checked, {call.index: call for call in calls}),
+            client_of=view.timeline.client,
             coverage=_coverage(checked, about.minimums),
             operations=checked.operations,
             calls=len(calls),
-            open_calls=sum(call.ending is Ending.OPEN for call in calls),
+            open_calls=sum(call.completion is None for call in calls),
             events=len(events),
             seconds=view.end / 1e9,
             checked_in=results.get("seconds"),
@@ -166,7 +173,7 @@ def _shown_ns(entry: BugEntry, view: HistoryView) -> list[int]:
 
 
 def _plots(view: HistoryView, points: plot_data.Points, found_faults: Sequence[plot_data.Fault]) -> dict[str, Any]:
-    calls, end = view.calls, view.end
+    calls, end = view.operations, view.end
     return {
         "end": end / 1e6,
         "calls": len(calls),
@@ -206,7 +213,7 @@ def _embedded(data: Any) -> Markup:
     return Markup(text)
 
 
-def _claims(results: Results, by_index: Mapping[int, Call]) -> list[dict[str, Any]]:
+def _claims(results: Results, by_index: Mapping[int, Operation]) -> list[dict[str, Any]]:
     """Return the rows of the claims table: the violated claims, worst first, and then the others."""
     violated = sorted(results.violated, key=severity.worst_first)
     claims = {name: results.claims[name] for name in (*violated, *results.claims)}
@@ -225,7 +232,7 @@ def _claims(results: Results, by_index: Mapping[int, Call]) -> list[dict[str, An
     ]
 
 
-def _finding(finding: Finding, by_index: Mapping[int, Call]) -> dict[str, Any]:
+def _finding(finding: Finding, by_index: Mapping[int, Operation]) -> dict[str, Any]:
     first, _, rest = finding.message.partition("\n")
     return {
         "message": first,
@@ -237,13 +244,12 @@ def _finding(finding: Finding, by_index: Mapping[int, Call]) -> dict[str, Any]:
     }
 
 
-def _operation(operation: CitedOperation, by_index: Mapping[int, Call]) -> dict[str, Any]:
+def _operation(operation: CitedOperation, by_index: Mapping[int, Operation]) -> dict[str, Any]:
     """Return the table row for an operation that a finding cites, with its arguments and result if they are known."""
     call = by_index.get(operation.index)
     invoke, completion = (None, None) if call is None else (call.invoke, call.completion)
     return {
         **operation.to_dict(),
-        "client": operation.process if call is None else call.client,
         "asked": plot_data.format_value(invoke.value or {}) if invoke else "",
         "answer": plot_data.format_value(completion.value or {}) if completion else "",
         "type": "open" if operation.end is None else operation.type,
@@ -252,10 +258,10 @@ def _operation(operation: CitedOperation, by_index: Mapping[int, Call]) -> dict[
 
 def _coverage(results: Results, minimums: Mapping[str, int]) -> list[dict[str, Any]]:
     found = results.coverage
-    names = [*minimums, *(name for name in found if name not in minimums)]
+    names = [*minimums, *(name for name in found if name not in minimums and found[name])]
     return [
         {
-            "name": name,
+            "name": _COUNTERS.get(name) or (f"faults ({name})" if name in FAULT_KINDS else name),
             "says": MINIMUM_KEYS.get(name, ""),
             "found": found.get(name),
             "needed": minimums.get(name),

@@ -38,6 +38,9 @@ VERBATIM = ("", "Before", "Logs", "Stack", "Rerun", "Docs", "Calls", "Report", "
 CALLERS_MAX = 3
 #: The lines of `Logs` in such a summary.
 LOGS_MAX = 3
+#: A short entry keeps its context if that has no more lines than this.
+CONTEXT_MAX = 2
+PROOF = "> "
 CLIENT, SERVER = "client", "server"
 _THROUGH, _CALLED_FROM = "through ", "called from "
 _AFTER_TIME = " s  "
@@ -57,6 +60,8 @@ class Evidence:
     events: tuple[int, ...] = ()
     requests: tuple[int, ...] = ()
     time: int | None = None
+    #: Whether only the whole entry shows it.
+    context: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +70,7 @@ class BugEntry:
 
     `where` has the place, followed by its code and its callers. `docs` is the manual's page on the `fix`. `steps` has
     the facts that led to it. A bug that matches no known mistake may have a note on what was `seen`, and a `hint`.
-    `more` has further rows, such as the bug's other symptoms. `logs` has new kinds of log line, the latest first.
+    `more` has further rows, such as the bug's other symptoms. `logs` has new kinds of log line, the best first.
     """
 
     claim: str
@@ -98,6 +103,8 @@ class BugEntry:
     clients: tuple[int, ...] = ()
     #: `CLIENT` or `SERVER`, if the evidence tells them apart.
     at_fault: str = ""
+    #: The request at fault, by its index in the wire log.
+    request: int | None = None
 
     @property
     def kind(self) -> str:
@@ -125,6 +132,23 @@ class BugEntry:
     def wrong_steps(self) -> set[int]:
         """The numbers of the lines of `Seen` that show what is `wrong`, from 1."""
         return {number for number, one in enumerate(self.evidence, 1) if not set(one.events).isdisjoint(self.wrong)}
+
+    @property
+    def marked_steps(self) -> list[str]:
+        """The lines of `Seen`, with `PROOF` before those that are the violation together."""
+        proof = {*self.cited, *self.wrong}
+        marks = ["  " if proof.isdisjoint(one.events) else PROOF for one in self.evidence]
+        return list(map(str.__add__, marks, self.steps) if PROOF in marks else self.steps)
+
+    @property
+    def brief(self) -> BugEntry:
+        """The entry without the context in which its proof would be lost."""
+        kept = [(step, one) for step, one in zip(self.steps, self.evidence, strict=False) if not one.context]
+        if (omitted := len(self.evidence) - len(kept)) <= CONTEXT_MAX or not kept:
+            return self
+        steps, evidence = zip(*kept, strict=True)
+        more = "More", f"{NAME} explain shows {omitted} more lines of calls, faults and elections"
+        return replace(self, steps=steps, evidence=evidence).shown_with(more)
 
     @property
     def facts(self) -> list[tuple[int, str]]:
@@ -156,27 +180,15 @@ class BugEntry:
         dropped = [*callers[-1:], *callers[:-1], *callees][CALLERS_MAX:]
         return replace(self, where=tuple(line for place, line in enumerate(self.where) if place not in dropped))
 
-    def _for_summary(self) -> BugEntry:
-        """Return the entry for a list of bugs, which must fit a screen. A place with its cause needs no steps."""
-        is_explained = self.id and self.where and self.cause
-        if is_explained:
-            return replace(self, steps=(), logs=()).with_few_callers()
-        # Levels differ by service, so the worst line takes one place only, and the latest warnings take the others.
-        parts = {line: line.partition(_AFTER_TIME)[2].partition("  ") for line in self.logs}
-        grave = [line for line, (source, _, text) in parts.items() if log_lines.is_grave(source, text)]
-        worst = sorted(grave or self.logs, key=lambda line: -log_lines.gravity(parts[line][2]))[:1]
-        chosen = list(dict.fromkeys((*worst, *grave, *self.logs)))[:LOGS_MAX]
-        return replace(self, logs=tuple(line for line in self.logs if line in chosen)).with_few_callers()
-
     def shown_with(self, *rows: Row, replay: str = "") -> BugEntry:
         """Return the entry with what only its reader's situation can add."""
         return replace(self, more=(*self.more, *rows), replay=replay or self.replay)
 
     def rows(self) -> list[Row]:
         rows = [
-            *labelled("Where", self.where),
+            *labelled("Seen", self.marked_steps),
             ("When", self.when),
-            *labelled("Seen", self.steps),
+            *labelled("Where", self.where),
             ("Cause", self.cause),
             ("Fix", self.fix),
             ("Docs", self.docs and f"{NAME} docs {self.docs}"),
@@ -194,11 +206,12 @@ class BugEntry:
     def lines(self, prefix: str = "", *, verbose: bool = False, width: int = WIDTH) -> Iterator[str]:
         """Yield the entry for a terminal, with control characters escaped. `prefix` is a text such as "1. "."""
         yield from wrapped(prefix, self.sentence, width)
-        for name, text in (self if verbose else self._for_summary()).rows():
+        shown = self if verbose else replace(self.brief, logs=self.logs[:LOGS_MAX]).with_few_callers()
+        for place, (name, text) in enumerate(shown.rows()):
             label = " " * len(prefix) + (name and f"{name}:").ljust(8)
             if name == "Docs":  # here, the reader can start Fencepost as this process was started
                 yield indented(label + command(["docs", self.docs]))
-            elif text in self.steps:
+            elif place < len(shown.steps):
                 time, gap, fact = text.partition(_AFTER_TIME)
                 lines = wrapped(label + time + gap, _BEFORE_UNIT.sub(_NO_BREAK, fact), width)
                 yield from (line.replace(_NO_BREAK, " ") for line in lines)
@@ -216,13 +229,19 @@ class BugEntry:
 
     def markdown(self) -> str:
         """Return the rows and the diagram as Markdown. The caller makes a heading of the sentence."""
-        lines = []
-        for name, text in self.rows():
+        brief = replace(self.brief, more=self.more)
+        marks = any(step.startswith(PROOF) for step in brief.marked_steps)
+        lines = _block("**Seen:**" + " (`>` marks the proof)" * marks, brief.marked_steps)
+        for name, text in brief.rows()[len(brief.steps) :]:
             shown = _code_span(text.strip()) if self.is_code(name) else escaped(text)
             lines.append(f"- **{name}:** {shown}" if name else f"  - {shown}")
-        if drawn := "\n".join(self.drawing):  # nothing in its text can end an indented block
-            lines += ["", "Calls and requests:", "", textwrap.indent(drawn, "    ")]
-        return "\n".join(lines) + "\n"
+        lines += _block("With the other events:", self.marked_steps if brief.steps != self.steps else ())
+        return "\n".join([*lines, *_block("Calls and requests:", self.drawing)]).strip("\n") + "\n"
+
+
+def _block(title: str, lines: Sequence[str]) -> list[str]:
+    """Return an indented block of Markdown, which nothing in its text can end; nothing without lines."""
+    return ["", title, "", textwrap.indent(escape_controls("\n".join(lines)), "    "), ""] if lines else []
 
 
 def where(source: Source) -> tuple[str, ...]:

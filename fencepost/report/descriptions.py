@@ -5,30 +5,32 @@ An entry has two sources. Its `Conclusions` come from `diagnosis.conclusions`, a
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
 from checker import Finding
-from checker.claims import semaphore_permits
+from checker.claims import node_exits, recovery, semaphore_permits
 from checker.faults import unseen_syncs
 from checker.history import NEMESIS, History, Operation
 from checker.operations import STACK
 from checker.timeline import NANOSECONDS
+from checker.unknown_outcomes import settle
 from cluster.wire.log import Record
 from fencepost import vocabulary
 from fencepost.diagnosis import culprit, facts, mistakes, source_lines
-from fencepost.diagnosis.clusters import wording
-from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.clusters import Diagnosis, wording
+from fencepost.diagnosis.clusters.cluster import Cluster, restarts
 from fencepost.diagnosis.clusters.incident import is_failure
 from fencepost.diagnosis.conclusions import Conclusions
 from fencepost.diagnosis.facts import outage
 from fencepost.diagnosis.first_violations import has_time, shown_at
-from fencepost.report import bug_entry, missing_calls, node_logs, phrases, request_diagram
+from fencepost.report import bug_entry, crashes, missing_calls, node_logs, phrases, picture_text
 from fencepost.report.bug_entry import BugEntry, Evidence
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
+from nemesis.faults.clients import client_name
 
 #: The frames that an entry shows of a hung call.
 FRAMES_MAX = 10
@@ -68,7 +70,14 @@ def describe(claim: str, found: Conclusions, run: Recorded | None, *, drawn: boo
     else:
         entry = replace(entry, seen=vocabulary.plain(found.seen), hint=found.hint, shown_as=found.shown_as)
     entry = replace(entry, at_fault=_at_fault(found))
-    return entry if run is None else _with_evidence(entry, found, run, drawn=drawn)
+    if run is not None:
+        entry = _with_evidence(entry, found, run, drawn=drawn)
+    sentence = entry.sentence.replace(unseen_syncs.CAVEAT, "")
+    if (title := phrases.title(sentence)) != sentence:
+        entry = replace(entry, more=(("Detail", sentence), *entry.more))
+    # No title may lose the warning of a false alarm.
+    is_doubtful = sentence != entry.sentence or (run is not None and unseen_syncs.CAVEAT in run.finding.message)
+    return replace(entry, sentence=title + unseen_syncs.CAVEAT * is_doubtful)
 
 
 def _at_fault(found: Conclusions) -> str:
@@ -86,30 +95,52 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
     seen = facts.of_violation(finding, cluster, run.wire, found.diagnosis, suspects)
     entry = replace(
         entry,
-        sentence=unseen_syncs.with_caveat(entry.sentence, finding),
         steps=bug_entry.timed([(fact.time, vocabulary.plain(fact.text)) for fact in seen]),
-        evidence=tuple(Evidence(fact.events, fact.requests, fact.time) for fact in seen),
+        evidence=tuple(Evidence(fact.events, fact.requests, fact.time, fact.context) for fact in seen),
         wrong=wrong_in(finding, cluster),
+        request=blamed.request.index if blamed and blamed.request else None,
         cited=tuple(sorted(needed)),
-        clients=tuple(dict.fromkeys(cluster.timeline.client(call.process) for call in _cited(finding, cluster))),
+        clients=tuple(
+            dict.fromkeys(cluster.timeline.client(call.process) for call in phrases.cited_calls(finding, cluster))
+        ),
     )
     if finding.claim == semaphore_permits.CLAIM and cluster.promises is not None:
         entry = entry.shown_with(("Limit", f"{cluster.promises.permits} holders"))
     if found.diagnosis is not None and (left := phrases.lease_left(finding)):  # any other sentence has it
         entry = entry.shown_with(("Lease", f"the first holder had {left}, counted from its earliest possible start"))
-    entry = entry.shown_with(*bug_entry.labelled("Stack", _hung_stack(run)))
-    if drawn:
-        request = None if found.blame is None else found.blame.request
-        if found.blame is not None and blamed is not None and blamed.call != found.blame.call:
-            request = blamed.request  # `Where` names another call, so the fault's request only exposed the bug
-        entry = replace(entry, diagram=request_diagram.diagram(finding, run.view, run.wire, request))
-    suspect = found.diagnosis and found.diagnosis.node
-    return replace(entry, logs=tuple(line.quoted for line in logged(entry, run, suspect or None)))
+    entry = entry.shown_with(*_settled(run, needed), *bug_entry.labelled("Stack", _hung_stack(run)))
+    if drawn and run.wire:
+        entry = replace(entry, diagram=picture_text.diagram(entry, run.view, run.wire))
+    if (crash := _crash(run, found.diagnosis)) is not None:
+        entry = replace(entry, sentence=crash.sentence).shown_with(("Exit", crash.ending))
+    lines = logged(entry, run) if crash is None else crash.lines
+    return replace(entry, logs=tuple(line.quoted for line in lines))
+
+
+def _crash(run: Recorded, diagnosis: Diagnosis | None) -> crashes.Crash | None:
+    """Return the exit that is a violation, or after which a node failed its readiness probe."""
+    is_exit = run.finding.claim == node_exits.CLAIM
+    node = diagnosis.node if diagnosis and run.finding.claim == recovery.CLAIM else ""
+    for event in reversed(run.cluster.exits(shown_at(run.finding, run.view.events))):
+        name = (event.value or {}).get("node")
+        if name == (run.finding.details.node if is_exit else node or ""):
+            return crashes.of(event, run.folder)
+    return None
+
+
+def _settled(run: Recorded, proof: Collection[int]) -> Iterator[bug_entry.Row]:
+    """Yield how each unanswered call of a proof ended, if the checker took that from the nodes' own log."""
+    history, options = run.cluster.history, run.view.options
+    if options.settle and options.evidence is not None:
+        for seen, call in zip(history.operations, settle(history, options.evidence).history.operations, strict=True):
+            if call.index in proof and call.outcome != seen.outcome:
+                effect = f"took effect, with token {call.token}" if call.outcome == "ok" else "had no effect"
+                yield "Note", f"the nodes' log shows that {wording.client(call, run.cluster)}'s {call.f} {effect}"
 
 
 def _hung_stack(run: Recorded) -> list[str]:
     """Return where the violation's last hung call was. That is no blame: it may have waited for the server."""
-    for call in reversed(_cited(run.finding, run.cluster)):
+    for call in reversed(phrases.cited_calls(run.finding, run.cluster)):
         if stack := call.completion and (call.completion.value or {}).get(STACK):
             root = Path(run.folder.section("library").get("folder") or "" if run.folder else "")
             frames = [source_lines.frame_at(file, line, function, root) for file, line, function in stack]
@@ -120,23 +151,33 @@ def _hung_stack(run: Recorded) -> list[str]:
     return []
 
 
-def logged(entry: BugEntry, run: Recorded, suspect: str | None = None) -> list[node_logs.Line]:
-    """Return the new kinds of log line, from the first call or fault of an entry up to its violation."""
-    events = run.view.events
+def logged(entry: BugEntry, run: Recorded) -> list[node_logs.Line]:
+    """Return what the nodes and clients of an entry logged, from its first call or fault up to its violation."""
+    events, cluster = run.view.events, run.cluster
     if run.folder is None or not events:
         return []
-    until_ns = round(run.cluster.shown_s * NANOSECONDS)
+    shown = {index for evidence in entry.brief.evidence for index in evidence.events if index < len(events)}
     # The leader at the start of `Seen` may have been elected long before.
-    shown = (events[index] for evidence in entry.evidence for index in evidence.events[:1] if index < len(events))
-    since_ns = min((event.time for event in shown if event.f != "leader"), default=0)
-    return node_logs.new_lines(run.folder, since_ns, until_ns, suspect)
+    since_ns = min((events[index].time for index in shown if events[index].f != "leader"), default=0)
+    calls = [call for call in run.view.operations if call.index in shown]
+    nodes = {node for fault in cluster.faults if fault.start in shown for node in fault.targets}
+    nodes.update(leader.node for leader in cluster.timeline.leaders if leader.index in shown)
+    nodes.update(filter(None, map(cluster.contact, calls)))
+    # Without a known leader, any node may have decided a call.
+    bystanders = set(cluster.nodes - nodes) if calls and cluster.timeline.leaders else set()
+    bystanders |= run.folder.timed_client_logs().keys() - {
+        client_name(cluster.timeline.client(one.process)) for one in calls
+    }
+    ended = (fault for fault in cluster.faults if restarts(fault))
+    starts = [(node, round(one.healing_s * NANOSECONDS)) for one in ended if one.healing_s for node in one.targets]
+    return node_logs.new_lines(run.folder, since_ns, round(cluster.shown_s * NANOSECONDS), bystanders, starts)
 
 
 def wrong_in(finding: Finding, cluster: Cluster) -> tuple[int, ...]:
     """Return the history indexes of the wrong answer's call, of an outage's failed calls, or else of its event."""
-    calls = _cited(finding, cluster)
-    if finding.details.late_renewal is not None:
-        return (finding.details.late_renewal,)
+    calls = phrases.cited_calls(finding, cluster)
+    if (renewal := finding.details.late_renewal or finding.details.crossed_renewal) is not None:
+        return (renewal,)
     if outage.is_outage(finding, calls) and (failed := tuple(call.index for call in calls if is_failure(call))):
         return failed
     if calls:
@@ -147,10 +188,3 @@ def wrong_in(finding: Finding, cluster: Cluster) -> tuple[int, ...]:
     event = cluster.history.events[shown_at(finding, cluster.history.events)]
     is_cited = event.index == finding.details.index and event.process == NEMESIS
     return (event.index,) if is_cited or event.f in ("exit", "replicas") else ()
-
-
-def _cited(finding: Finding, cluster: Cluster) -> list[Operation]:
-    """Return a finding's calls in the order in which they ended."""
-    indexes = {call.index for call in finding.operations}
-    calls = (call for call in cluster.history.operations if call.index in indexes)
-    return sorted(calls, key=lambda call: (call.last_time, call.index))

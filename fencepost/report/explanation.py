@@ -14,7 +14,7 @@ from checker.verdict import Finding, Verdict
 from fencepost.diagnosis import first_violations
 from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.facts import call_words
-from fencepost.report import descriptions, node_logs, phrases, request_diagram, run_entries
+from fencepost.report import descriptions, node_logs, phrases, picture_text, run_entries
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.descriptions import Recorded
 from fencepost.report.leaders import leaders
@@ -141,7 +141,7 @@ def of_entry(entry: BugEntry, run: Recorded) -> Explanation:
         both,
         phrases.meaning(run.finding),
         list(entry.cited),
-        entry.diagram or request_diagram.of_calls(run.finding, run.view),  # released output has one for a cluster too
+        entry.diagram or picture_text.diagram(entry, run.view),  # released output has one for a cluster too
         has_cause=bool(entry.cause or entry.where),
         logs=() if run.folder is None else node_logs.by_source(run.folder, descriptions.logged(entry, run)),
     )

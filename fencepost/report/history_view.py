@@ -9,7 +9,6 @@ from checker.history import Event
 from checker.operations import Operation, readable_operations
 from checker.options import Options
 from checker.timeline import Timeline
-from fencepost.report.call_pairing import Call, calls_of
 from fencepost.report.hold_intervals import Grant, grants_of
 
 
@@ -20,7 +19,6 @@ class HistoryView:
     events: Sequence[Event]
     options: Options
     timeline: Timeline
-    calls: Sequence[Call]
     grants: Sequence[Grant]
     end: int
     operations: Sequence[Operation] = ()
@@ -31,4 +29,4 @@ class HistoryView:
         operations, timeline = readable_operations(events), Timeline.of(events)
         end = max((event.time for event in events), default=0)
         grants = grants_of(operations, timeline, options, end)
-        return HistoryView(events, options, timeline, calls_of(operations, timeline), grants, end, operations)
+        return HistoryView(events, options, timeline, grants, end, operations)

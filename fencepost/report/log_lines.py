@@ -8,8 +8,6 @@ from typing import Any
 
 import msgspec
 
-from checker.faults.affected_clients import CLIENT
-
 #: The usual names of the fields of a structured line, in lower case.
 _MESSAGES = ("msg", "message", "@message", "@m")
 _LEVELS = ("level", "severity", "lvl", "s", "@level", "@l", "levelname", "log.level", "error_severity")
@@ -31,10 +29,11 @@ _JAVA_PACKAGE = re.compile(r"(?<!\S)(?:[a-z]\w*\.){2,}(?=[A-Z])")
 _PARAMETER = re.compile(r"[\w.+/-]*\d[\w.+/-]*")
 _LEVEL = r"^[{0}](  |\d{{4}} )|\b[{0}] \| |\b({1})\b|(?i:\[({1})]|\blevel=({1})\b)"
 _WARNING = re.compile(_LEVEL.format("W", "WARN|WARNING|WRN") + r"|(^|\.\d{3} )# ")
-_ERROR = re.compile(_LEVEL.format("EFC", "ERROR|ERR|FATAL|FTL|PANIC|CRIT|CRITICAL") + r"|^panic: ")
+_ERROR = re.compile(_LEVEL.format("EFC", "ERROR|ERR|FATAL|FTL|PANIC|CRIT|CRITICAL") + r"|^(panic|(?i:fatal|error)): ")
 _ERROR_FIELD = re.compile(r"\berr(or)?=.*")
-_CONNECTION_ERROR = re.compile(
+_CONNECTION = re.compile(
     r"connection ?(reset|refused|aborted|timed out)|broken ?pipe|no route to host|(network|host) is unreachable"
+    r"|\b(dial|streaming|pipelining)\b|\bconnection (to|with|from)\b"
     r"|i/o timeout|\bE(CONNRESET|CONNREFUSED|PIPE|TIMEDOUT|HOSTUNREACH)\b"
     r"|\b(TimeoutError|socket\.timeout|RemoteDisconnected|IncompleteRead\w*|SocketTimeoutException|EOFException)\b",
     re.IGNORECASE,
@@ -65,10 +64,14 @@ def gravity(text: str) -> int:
     return 2 if _ERROR.search(text) else int(bool(_WARNING.search(text)))
 
 
-def is_grave(source: str, text: str, *, has_trace: bool = False) -> bool:
-    """Return whether a line is a warning, a stack trace or a client's, and no connection error, which faults bring."""
-    is_warning = source.startswith(CLIENT) or has_trace or gravity(text) > 0
-    return is_warning and not _CONNECTION_ERROR.search(text)
+def is_of_connection(text: str) -> bool:
+    """Return whether a line is about a connection that was made, closed or lost, as in every fault."""
+    return bool(_CONNECTION.search(text))
+
+
+def message(text: str) -> str:
+    """Return a line without its time, its level and its logger's name."""
+    return re.sub(r"^.*?\b(ERROR|ERR|WARN(ING)?)\b\W*(\S+ - )?(?=.)", "", untimed(text))
 
 
 def untimed(text: str) -> str:

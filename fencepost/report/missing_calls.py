@@ -17,10 +17,10 @@ import msgspec
 
 import checker
 from checker import minimal_counterexample
-from checker.claims import leases, linearizable, sole_holder
+from checker.claims import fencing, leases, linearizable, sole_holder
 from checker.claims.catalog import EXCLUSION
 from checker.explain import renewals
-from checker.history import NEMESIS, HistoryError
+from checker.history import HistoryError
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import Operation
 from checker.verdict import Finding, Verdict
@@ -39,7 +39,17 @@ def needed(finding: Finding, view: HistoryView) -> set[int]:
     cited |= _renewals(cited, finding, view) | set(details.renewals)
     if details.late_renewal is not None:
         cited.add(details.late_renewal)
+    cited |= _releases(cited, finding, view) | set(details.witness.events)
     return cited | _missing(finding.claim, finding, cited, view)
+
+
+def _releases(cited: Collection[int], finding: Finding, view: HistoryView) -> set[int]:
+    """Return each cited grant's last release that began before the violation. Its answer says if the grant ended."""
+    if finding.claim == fencing.CLAIM:
+        return set()
+    end = max((call.end or call.index for call in finding.operations), default=0)
+    on_lock = [call for call in view.operations if call.key == finding.key and call.index < end]
+    return {own[-1].index for grant, own in calls_by_grant(on_lock, ("release",)).items() if grant in cited and own}
 
 
 def _origins(finding: Finding, view: HistoryView) -> set[int]:
@@ -69,7 +79,7 @@ def _missing(claim: str, finding: Finding, cited: Collection[int], view: History
     if claim not in _CLAIMS or not finding.operations or finding.details.kind == "late":
         return set()
     own = [one for one in view.operations if one.index in cited]
-    faults = [event for event in view.events if event.process == NEMESIS]
+    faults = [event for event in view.events if not isinstance(event.process, int)]
     options = replace(view.options, coverage={}, plan=None, evidence=None)
     named = {one.index for one in finding.operations}
 

@@ -2,12 +2,11 @@
 
 A healthy service repeats itself, so what it logs for the first time says what has changed:
 
-1. Lines that differ only in numbers, IDs or a random word are of one kind. A stack trace counts as one line.
-2. A node's kind is new if no node had logged it before the period. Clients log little, so all their kinds are new.
-3. Each new kind is shown once, whole, with its count. The latest comes first, and none from after the violation.
-4. If there are too many, the latest take turns with the latest warnings, stack traces and lines of clients. Every
-   fault brings connection errors, so those do not count as warnings.
-5. Room that is left goes to older warnings that recur in the period.
+1. Lines that differ only in numbers, IDs or a random word are of one kind. A stack trace is part of its line.
+2. A kind is new if that process had not logged it before the period. A restarted node is a new process. Clients log
+   little, so all their kinds are new. An older warning counts too, if it recurs.
+3. Each kind is shown once, whole, with its count. They are ordered by `_rank`, and then the latest first.
+4. None is from after the violation, except a warning that was read so soon that it may have been written before.
 """
 
 from __future__ import annotations
@@ -15,24 +14,26 @@ from __future__ import annotations
 import contextlib
 import re
 import shutil
+from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
-from itertools import chain, zip_longest
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import NamedTuple
 
 from checker.faults.affected_clients import CLIENT
+from checker.history import OPEN
 from cluster.libraries.runtime import line_trace
 from cluster.places.processes import log_limits
 from fencepost.report import log_lines, timed_log
 from fencepost.run_folder import RunFolder
 
-#: An entry quotes this many kinds, and among them this many older warnings.
-LINES_MAX, OLDER_MAX = 24, 3
+#: An entry quotes this many kinds.
+LINES_MAX = 24
 #: Limits on a line that is a dump, and on the frames that are quoted of a stack trace.
 CHARACTERS_MAX, FRAMES_MAX = 2_000, 4
-#: A line gets its time when Fencepost reads it, up to this long after it was written.
-STAMP_LAG_NS = 100_000_000
+#: A line gets its time when Fencepost reads it, usually this soon after it was written, and on a busy machine later.
+STAMP_LAG_NS, STAMP_LAG_NS_MAX = 50_000_000, 2_000_000_000
 #: A finding keeps a longer log only for its period, with this margin.
 KEPT_BYTES_MAX, MARGIN_NS = 5_000_000, 2_000_000_000
 #: After this many different messages of one log, only lines with a new layout are parsed.
@@ -49,6 +50,9 @@ _THREAD, _TRACEBACK = b"Exception in thread ", b"Traceback (most recent call las
 _STACK_FRAME = re.compile(rb'\s+(at |from \S+:\d|\.\.\. \d+ more|File ")|Caused by: ')
 #: The frames in which Fencepost calls an adapter. The run may be from another installation.
 _OWN_FRAME = re.compile(rb'\s+File ".*/cluster/libraries/(runtime/|client_main)')
+#: Java logs an exception on the line after its message.
+_JAVA_EXCEPTION = re.compile(rb"(?:[a-z]\w*\.)+[\w$]*(?:Exception|Error)\b")
+_JAVA_FRAME = re.compile(r"at \S*?([\w$]+\.[\w$<>]+)\(\w+\.java:(\d+)\).*")
 _PYTHON_FRAME = re.compile(r'File "(.+)", line (\d+),? in (.+)')
 
 
@@ -69,6 +73,7 @@ class Line:
     source: str
     entry: Entry
     others: tuple[str, ...] = ()
+    is_late: bool = False
 
     @property
     def quoted(self) -> str:
@@ -76,9 +81,10 @@ class Line:
         entry = self.entry
         text = " | ".join([log_lines.untimed(entry.text), *entry.trace[:FRAMES_MAX]])
         also = f", also on {', '.join(self.others)}" * bool(self.others)
-        return f"{entry.time / 1e9:.3f} s  {self.source}  {text}" + f"  ({entry.count} like it{also})" * (
+        text += "  (read just after the violation)" * self.is_late + f"  ({entry.count} like it{also})" * (
             entry.count > 1
         )
+        return f"{entry.time / 1e9:.3f} s  {self.source}  {text}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,12 +101,12 @@ class Excerpt:
     examples: tuple[Entry, ...] = ()
 
 
-@dataclass(slots=True)
-class _Kind:
-    """`lines` has the first line in the period, and the count there, of each of a kind's messages."""
+class _Message(NamedTuple):
+    """The lines of a process that differ only in numbers. The `process` is its source and its count of restarts."""
 
-    is_old: bool = False
-    lines: list[tuple[str, Entry]] = field(default_factory=list)
+    process: tuple[str, int]
+    is_old: bool
+    entry: Entry
 
 
 def stamped(line: bytes, time_ns: int | None) -> bytes:
@@ -127,23 +133,62 @@ def files(folder: RunFolder, *, clients: bool = False) -> dict[str, Path]:
     return found
 
 
-def new_lines(folder: RunFolder, since_ns: int, until_ns: int, suspect: str | None = None) -> list[Line]:
-    """Return the kinds of line that are new between two times, the latest first. A `suspect` node's are preferred."""
-    kinds: defaultdict[str, _Kind] = defaultdict(_Kind)
+def new_lines(
+    folder: RunFolder,
+    since_ns: int,
+    until_ns: int,
+    bystanders: Collection[str] = (),
+    restarts: Collection[tuple[str, int]] = (),
+) -> list[Line]:
+    """Return the kinds of line that are new between two times. Each of the `restarts` is a node and a time (ns)."""
+    kinds: defaultdict[str, list[_Message]] = defaultdict(list)
     for source, file in files(folder, clients=True).items():
-        if file != folder.node_log(source):
+        if file != folder.node_log(source) and source not in bystanders:
+            period = range(0 if source.startswith(CLIENT) else since_ns, until_ns + STAMP_LAG_NS + 1)
             with contextlib.suppress(OSError):
-                start_ns = 0 if source.startswith(CLIENT) else since_ns
-                _read_kinds(source, file, range(start_ns, until_ns + STAMP_LAG_NS + 1), kinds)
-    folded = [(_folded(kind), kind.is_old) for kind in _without_random_words(kinds) if kind.lines]
+                for message in _messages(source, file, period, sorted(at for node, at in restarts if node == source)):
+                    kinds[log_lines.kind(message.entry.text) + "".join(message.entry.trace[:FRAMES_MAX])].append(
+                        message
+                    )
+    ranked = []
+    for kind in _without_random_words(kinds):
+        known = {message.process for message in kind if message.is_old}
+        during = [message for message in kind if not message.is_old]
+        new = [message for message in during if message.process not in known]
+        if during:
+            line = _folded(new or during, until_ns)
+            if (new and not line.is_late) or _is_grave(line.entry):
+                ranked.append((_rank(line, is_new=bool(new), is_first=not known), line))
     # Lines that were read together have one time, and keep the order of their log.
-    folded = sorted(folded, key=lambda pair: pair[0].entry.time)[::-1]
-    new = [line for line, is_old in folded if not is_old]
-    grave = [line for line in new if _is_grave(line) or (line.source == suspect and not line.others)]
-    older = [line for line, is_old in folded if is_old and _is_grave(line)][:OLDER_MAX]
-    in_turns = filter(None, chain.from_iterable(zip_longest(grave, new)))
-    chosen = list(dict.fromkeys([*in_turns, *older]))[:LINES_MAX]
-    return [line for line, _ in folded if line in chosen]
+    ranked.reverse()
+    return [line for _, line in sorted(ranked, key=lambda pair: pair[0])][:LINES_MAX]
+
+
+def _rank(line: Line, *, is_new: bool, is_first: bool) -> tuple[int, ...]:
+    """Return a key that puts new warnings first, and last what any fault brings: lost connections, clients' errors.
+
+    A warning that another process had logged before, as at each start, is not the first of its kind.
+    """
+    entry = line.entry
+    is_of_client = line.source.startswith(CLIENT)
+    is_ordinary = log_lines.is_of_connection(entry.text) or is_of_client or not is_new
+    is_warning = is_of_client or (is_first and _is_grave(entry))
+    has_died = entry.text.startswith(_THREAD.decode())
+    return is_ordinary and not has_died, not is_warning, is_of_client, bool(line.others), -entry.time
+
+
+def last_entries(folder: RunFolder | None, source: str, exit_ns: int, tail: Sequence[str]) -> list[Entry]:
+    """Return the end of a dead process's log. The history has its `tail`, which may begin within a stack trace."""
+    lines = [(exit_ns, line.encode()) for line in tail]
+    if tail and folder is not None and (file := files(folder, clients=True).get(source)) is not None:
+        with contextlib.suppress(OSError):
+            near = list(
+                timed_log.lines_in(file, timed_log.nearest(file, [exit_ns], (0, exit_ns + STAMP_LAG_NS_MAX), 1 << 17))
+            )
+            # What follows the tail is from the next process.
+            ends = [place for place, (_, line) in enumerate(near) if line.strip() == lines[-1][1].strip()]
+            lines = near[: ends[-1] + 1] if ends else lines
+    return [_entry(min(time, exit_ns), text, frames) for time, text, frames in _with_traces(lines, OPEN)]
 
 
 def by_source(folder: RunFolder, lines: Sequence[Line]) -> tuple[Excerpt, ...]:
@@ -152,7 +197,7 @@ def by_source(folder: RunFolder, lines: Sequence[Line]) -> tuple[Excerpt, ...]:
             source,
             file.relative_to(folder.path).as_posix(),
             file != folder.node_log(source),
-            tuple(line.entry for line in reversed(lines) if line.source == source),
+            tuple(sorted((line.entry for line in lines if line.source == source), key=lambda entry: entry.time)),
         )
         for source, file in files(folder, clients=True).items()
     )
@@ -173,26 +218,23 @@ def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
             kept.write_bytes(file.read_bytes()[-KEPT_BYTES_MAX // 10 :].partition(b"\n")[2])
 
 
-def _read_kinds(source: str, file: Path, period: range, kinds: defaultdict[str, _Kind]) -> None:
-    """Add a log's lines up to the end of the period to their kinds. Each message is parsed once."""
-    firsts: dict[tuple[bool, bytes], tuple[int, bytes, list[bytes]]] = {}
-    counts: defaultdict[tuple[bool, bytes], int] = defaultdict(int)
+def _messages(source: str, file: Path, period: range, restarts_ns: Sequence[int]) -> Iterator[_Message]:
+    """Yield a log's messages up to the end of the period. Each is parsed once."""
+    firsts: dict[tuple[int, bool, bytes], tuple[int, bytes, list[bytes]]] = {}
+    counts: defaultdict[tuple[int, bool, bytes], int] = defaultdict(int)
     for time, text, frames in _with_traces(timed_log.lines_in(file, [range(file.stat().st_size)]), period.stop):
-        key = time in period, log_limits.message_of(text)
+        key = bisect_right(restarts_ns, time), time not in period, log_limits.message_of(text)
         if key not in firsts and len(firsts) >= PARSED_LINES_MAX:
-            key = time in period, log_limits.layout_of(text)
+            key = *key[:2], log_limits.layout_of(text)
         firsts.setdefault(key, (time, text, frames))
         counts[key] += 1
-    for key, (time, text, frames) in firsts.items():
-        trace = tuple(_frame(frame) for frame in frames if not _OWN_FRAME.match(frame))
-        entry = Entry(time, _readable(text), trace, counts[key])
-        if entry.text.startswith(log_limits.NOTICE):
-            continue
-        kind = kinds[log_lines.kind(entry.text)]
-        if time in period:
-            kind.lines.append((source, entry))
-        else:
-            kind.is_old = True
+    for key, first in firsts.items():
+        if not (entry := _entry(*first, counts[key])).text.startswith(log_limits.NOTICE):
+            yield _Message((source, key[0]), key[1], entry)
+
+
+def _entry(time: int, text: bytes, frames: Sequence[bytes], count: int = 1) -> Entry:
+    return Entry(time, _readable(text), tuple(_frame(frame) for frame in frames if not _OWN_FRAME.match(frame)), count)
 
 
 def _with_traces(lines: Iterable[tuple[int, bytes]], end_ns: int) -> Iterator[tuple[int, bytes, list[bytes]]]:
@@ -209,6 +251,8 @@ def _with_traces(lines: Iterable[tuple[int, bytes]], end_ns: int) -> Iterator[tu
             frames[:0] = [line] * bool(_STACK_FRAME.match(line))
         elif _STACK_FRAME.match(line):
             frames.append(line)
+        elif _JAVA_EXCEPTION.match(line) and text and not frames and next_time == time:
+            text += b": " + line
         elif line.endswith(_TRACEBACK) and text.startswith(_THREAD) and text.endswith(b":"):
             text, in_traceback = text + b" ", True
         else:
@@ -222,7 +266,7 @@ def _with_traces(lines: Iterable[tuple[int, bytes]], end_ns: int) -> Iterator[tu
         yield time, text, frames
 
 
-def _without_random_words(kinds: dict[str, _Kind]) -> list[_Kind]:
+def _without_random_words(kinds: dict[str, list[_Message]]) -> list[list[_Message]]:
     """Return the kinds, with those merged that differ only in one long word that has many values."""
     variants: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
     for name in kinds:
@@ -234,26 +278,25 @@ def _without_random_words(kinds: dict[str, _Kind]) -> list[_Kind]:
         # The same word with a digit in it has been taken for a number.
         alike += [name for name in [f"{before}0{after}"] if name in merged]
         if len(alike) >= VARIANTS_MIN and re.search("[a-z]{3}", before + after):
-            parts = [merged.pop(name) for name in alike]
-            merged[alike[0]] = _Kind(any(part.is_old for part in parts), [one for part in parts for one in part.lines])
+            merged[alike[0]] = [message for name in alike for message in merged.pop(name)]
     return list(merged.values())
 
 
-def _folded(kind: _Kind) -> Line:
-    source, first = min(kind.lines, key=lambda line: line[1].time)
-    count = sum(entry.count for _, entry in kind.lines)
-    return Line(source, replace(first, count=count), tuple(sorted({other for other, _ in kind.lines} - {source})))
+def _folded(messages: Sequence[_Message], until_ns: int) -> Line:
+    (source, _), _, first = min(messages, key=lambda message: message.entry.time)
+    others = tuple(sorted({message.process[0] for message in messages} - {source}))
+    return Line(source, replace(first, count=sum(one.entry.count for one in messages)), others, first.time > until_ns)
 
 
-def _is_grave(line: Line) -> bool:
-    return log_lines.is_grave(line.source, line.entry.text, has_trace=bool(line.entry.trace))
+def _is_grave(entry: Entry) -> bool:
+    return bool(entry.trace) or log_lines.gravity(entry.text) > 0
 
 
 def _frame(line: bytes) -> str:
-    """Return a stack frame. One of Python is shortened to the form of `Where`."""
+    """Return a stack frame. One of Python or Java is shortened."""
     text = _readable(line).strip()
     if (found := _PYTHON_FRAME.match(text)) is None:
-        return text
+        return _JAVA_FRAME.sub(r"\1:\2", text)
     file = Path(line_trace.INSTALLED.sub("", found[1]))
     return f"{file.name if file.is_absolute() else file}:{found[2]} in {found[3]}"
 

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from msgspec import structs
 
 from checker.history import NEMESIS, Event
+from checker.operations import readable_operations
 from checker.timeline import Timeline
 from checker.verdict import Finding, name_fault
-from fencepost.report.call_pairing import pair
 
 #: A longer diagram would be unreadable.
 LINES_MAX = 60
@@ -23,7 +23,7 @@ def mermaid(events: Sequence[Event], finding: Finding) -> str:
     """
     cited = {operation.index: operation.token for operation in finding.operations}
     tokens = set(cited.values()) - {None}
-    renewals = [call for call in pair(events) if call.invoke.index in finding.details.renewals]
+    renewals = [call for call in readable_operations(events) if call.invoke.index in finding.details.renewals]
     cited = {call.invoke.index: None for call in renewals} | cited
     first = min(cited, default=0)
     last = max((operation.end or operation.index for operation in finding.operations), default=len(events) - 1)

@@ -3,23 +3,33 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Sequence
 
 from checker.claims import asserted
 from checker.claims.catalog import CATALOG
+from checker.history import Operation
 from checker.service.outages import OUTAGE
 from checker.severity import is_safety
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault, Finding, name_fault
 from fencepost import vocabulary
 from fencepost.diagnosis.clusters import wording
-from fencepost.diagnosis.clusters.cluster import Cluster
-from fencepost.diagnosis.clusters.incident import is_grant
+from fencepost.diagnosis.clusters.cluster import LEADER_LAG_S, Cluster, restarts
 from fencepost.diagnosis.facts import call_words
 from fencepost.diagnosis.first_violations import has_time
+from fencepost.report import log_lines
 from fencepost.report.history_view import HistoryView
+from nemesis.kinds import KILL, POWER_CUT, STOP
 
 NO_FAULT, NO_TIME = "no fault was active", "at a moment that the history does not show"
+#: A title fits a summary's line after its number. A longer one loses these parts in turn: details, then last clauses.
+TITLE_CHARACTERS_MAX = 96
+_DISPENSABLE = (
+    r" failed although [^:]*:(?= raised)",
+    r" \((?:thread|token) [^)]*\)",
+    r"(?:[;.] |,? although |, with |, after ).*",
+)
 #: The claims that are violated when two clients hold one lock.
 _AT_ONCE = frozenset(name for name, claim in CATALOG.items() if claim.at_once)
 
@@ -35,9 +45,18 @@ def sentence(finding: Finding, view: HistoryView, cluster: Cluster, shown_as: st
     """Return what went wrong, without the names of claims or of a story's steps."""
     text = _of_holders(finding, cluster) or _of_claim(finding, view, cluster)
     if text is None:
-        what = _of_step(finding, cluster) or finding.headline.removeprefix(f"key {finding.key!r}: ")
+        answer = _last_answer(finding, cluster) if finding.claim == asserted.CLAIM else None
+        what = answer or finding.headline.removeprefix(f"key {finding.key!r}: ")
         text = f"{vocabulary.bug(shown_as or finding.claim)}: {what}"
     return vocabulary.capitalized(vocabulary.plain(text))
+
+
+def title(sentence: str) -> str:
+    """Return a sentence that fits one line."""
+    for pattern in _DISPENSABLE:
+        if len(sentence) > TITLE_CHARACTERS_MAX:
+            sentence = re.sub(pattern, "", sentence)
+    return log_lines.shortened(sentence, TITLE_CHARACTERS_MAX)
 
 
 def overlap(finding: Finding, view: HistoryView) -> tuple[int, int] | None:
@@ -66,7 +85,11 @@ def _of_holders(finding: Finding, cluster: Cluster) -> str | None:
         return None
     if details.late_renewal is not None:
         return f"Client {holder} renewed {key} after losing it to client {rival}"
+    if details.crossed_renewal is not None:
+        return f"Client {rival} acquired {key} while client {holder} renewed it, and both succeeded"
     held = "again while it still held it" if holder == rival else f"while client {holder} held it"
+    if len(details.tokens) == 2 and details.tokens[0] == details.tokens[1] is not None:
+        return f"Client {rival} acquired {key} {held}, and token {details.tokens[0]} was issued twice"
     left = lease_left(finding)
     return f"Client {rival} acquired {key} {held}" + f", with {left}" * bool(left)
 
@@ -92,28 +115,33 @@ def _of_claim(finding: Finding, view: HistoryView, cluster: Cluster) -> str | No
         return f"{who} at once, for {format_seconds(both[1] - both[0])}"
     if claim == "resource" and len(tokens) == 2:
         return f"The resource accepted a write with the stale token {tokens[1]} after one with {tokens[0]}"
-    if claim == "leases" and details.kind == "late":
-        return f"{lock} stayed held long after its lease"
-    return {
-        "leases": f"A client lost {lock} while its lease was running",
-        "ghosts": f"No client holds {lock}, but none can acquire it",
-        "linearizable": f"What clients saw of {lock} fits no order of events",
-    }.get(claim)
+    if claim == "leases":
+        return finding.headline.replace(f"key {finding.key!r}", lock, 1)
+    if claim == "ghosts":
+        return f"No client holds {lock}, but none can acquire it"
+    if claim == "linearizable" and (answer := _last_answer(finding, cluster)):
+        *earlier, last = cited_calls(finding, cluster)
+        newest = max((call.token or 0 for call in earlier if call.end < last.index and call.key == last.key), default=0)
+        if last.f == "inspect" and (last.token or newest) < newest:
+            return f"Stale read: {cluster.contact(last) or 'the service'} reported an old holder of {last.key}"
+        return f"Not linearizable: {answer}; {finding.headline}"
+    return None
 
 
-def _of_step(finding: Finding, cluster: Cluster) -> str | None:
-    """Return the answer that a story did not expect, and the other client that had last been granted its lock."""
-    if finding.claim != asserted.CLAIM or not finding.operations:
+def _last_answer(finding: Finding, cluster: Cluster) -> str | None:
+    """Return how the call ended that completed a violation."""
+    if not (calls := cited_calls(finding, cluster)):
         return None
-    last = max(finding.operations, key=lambda call: call.completed_s or call.invoked_s)
-    calls = cluster.history.by_key.get(last.key or "", ())
-    if (call := next((call for call in calls if call.index == last.index), None)) is None:
-        return None
-    who = wording.client(call, cluster)
+    call = calls[-1]
     ending = call_words.error(call) if call.outcome == "info" else call_words.outcome(call)
-    text = f'{who}\'s {wording.noun(call.f)} ended with "{ending}"'
-    holders = [wording.client(one, cluster) for one in calls if is_grant(one) and one.end < call.index]
-    return text + "".join(f", after the lock had been granted to {other}" for other in holders[-1:] if other != who)
+    return f'{wording.client(call, cluster)}\'s {wording.noun(call.f)} ended with "{ending}"'
+
+
+def cited_calls(finding: Finding, cluster: Cluster) -> list[Operation]:
+    """Return a finding's calls in the order in which they ended."""
+    indexes = {call.index for call in finding.operations}
+    calls = (call for call in cluster.history.operations if call.index in indexes)
+    return sorted(calls, key=lambda call: (call.last_time, call.index))
 
 
 def when(finding: Finding, cluster: Cluster) -> str:
@@ -126,14 +154,27 @@ def when(finding: Finding, cluster: Cluster) -> str:
     if during:
         names = list(dict.fromkeys(_named(fault, cluster) for fault in during))
         more = [f"and {len(names) - wording.FAULTS_MAX} earlier"] if names[wording.FAULTS_MAX :] else []
-        return "; ".join([*names[-wording.FAULTS_MAX :], *more])
-    if is_safety(finding.claim) or not earlier:  # an outage counts only from a fault's end
-        return NO_FAULT
-    return f"after the {_named(max(earlier, key=lambda fault: fault.end or 0), cluster)}"
+        return "; ".join([*names[-wording.FAULTS_MAX :], *more]) + _same_leader(during, cluster)
+    if is_safety(finding.claim):  # a restart can leave a wrong state behind, and any fault an outage
+        earlier = [fault for fault in earlier if restarts(fault) and fault in cluster.faults]
+    return f"after the {_named(max(earlier, key=lambda fault: fault.end or 0), cluster)}" if earlier else NO_FAULT
+
+
+def _same_leader(faults: Sequence[Fault], cluster: Cluster) -> str:
+    """Return a clause if the last fault took out the leader, and the run saw no other one since."""
+    fault, leader = faults[-1], cluster.leader_at(faults[-1].start)
+    if cluster.size < 2 or leader is None or not cluster.takes_out(fault, leader):
+        return ""
+    until_s = cluster.shown_s + LEADER_LAG_S
+    later = {one.node for one in cluster.timeline.leaders if fault.start < one.index and one.time_s <= until_s}
+    return f"; no leader other than {leader} was seen" * (later <= {leader})
 
 
 def _named(fault: Fault, cluster: Cluster) -> str:
-    return name_fault(fault.kind, fault.targets, fault.cuts) + wording.size(fault, cluster)
+    is_restarted = fault.kind in (KILL, STOP, POWER_CUT) and (fault.healing_s or math.inf) < cluster.shown_s
+    return name_fault(fault.kind + " and restart" * is_restarted, fault.targets, fault.cuts) + wording.size(
+        fault, cluster
+    )
 
 
 def meaning(finding: Finding) -> Sequence[str]:

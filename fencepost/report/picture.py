@@ -3,7 +3,7 @@
 1. The picture shows the events behind the entry's `Seen`, under the numbers of its lines. It selects no call of its
    own, so it cannot contradict the text.
 2. Around them are the states of that period: who held the lock, who led, and which faults were active.
-3. Only the entry's `wrong` is red. A hold that overlaps another may be the correct one.
+3. The calls of the proof are red, and the one that completes it is crossed. No hold is red: it may be the correct one.
 4. A call is linked to a node only if its request was recorded, or if its client can use no other node.
 """
 
@@ -72,6 +72,7 @@ class Mark:
     wrong: bool = False
     disturbed: bool = False
     blamed: bool = False
+    proof: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +135,7 @@ class _Scene:
         return self._events[index].time
 
     def _is_right(self, index: int) -> bool:
-        return index not in self._entry.wrong
+        return index not in (*self._entry.wrong, *self._entry.cited)
 
     def _overlaps(self, start: int, end: int) -> bool:
         return start <= self._end + ROUNDING_NS and self._start <= end
@@ -203,6 +204,7 @@ class _Scene:
         text = ""
         if step is not None or call.index in self.wrong[-1:]:
             asked = ("check" if call.f == LOST else call.f) + f" {call.key}" * self._names_keys
+            asked = "end" if call_words.is_death(call) else asked
             text = _short(f"{asked}: {call_words.outcome(call) if is_answered else 'no answer yet'}")
         return Mark(
             Kind.CALL,
@@ -214,39 +216,36 @@ class _Scene:
             step,
             peer=cluster.contact(call) if text and cluster.pinned and not self._wire else None,
             wrong=is_wrong,
+            proof=is_wrong or call.index in self._entry.cited,
             disturbed=is_answered and is_failure(call),
         )
 
     def _messages(self) -> Iterator[Mark]:
         """Yield the requests of `Seen` on the lanes of their nodes, and each reply that was delayed."""
-        if not self._wire:
-            return
-        records, words = {record.index: record for record in self._wire}, Requests(self._wire, self._cluster)
-        replies = {record.of: record for record in reversed(self._wire) if record.kind == "reply"}
-        fates = {record.of: record for record in self._wire if record.kind not in ("request", "reply")}
+        words = Requests(self._wire, self._cluster)
 
         def arrival(message: Record) -> int:
-            fate = fates.get(message.index)
-            return fate.time if fate is not None and fate.kind == "delivered" else message.time
-
-        def is_hit(request: Record) -> bool:
-            return request.index in fates or (request.index in replies and replies[request.index].index in fates)
+            return words.arrival(message) or message.time
 
         rows = self._entry.diagram.rows if self._entry.diagram else ()
-        blamed = {row.time for row in rows if row.at_fault}
+        blamed = {row.time for row in rows if row.at_fault and self._entry.request is None}  # by earlier releases
 
         def is_blamed(request: Record) -> bool:
-            return request.time in blamed or arrival(request) in blamed
+            return request.index == self._entry.request or request.time in blamed or arrival(request) in blamed
 
         for number, evidence in enumerate(self._entry.evidence, 1):
-            sent = [records[index] for index in evidence.requests if index in records]
+            sent = [words.records[index] for index in evidence.requests if index in words.records]
             step = None if evidence.events else number
-            for request in sent[:1] if step else _decisive(sent, [*filter(is_blamed, sent), *filter(is_hit, sent)]):
+            for request in (
+                [*filter(is_blamed, sent), *sent][:1]
+                if step
+                else _decisive(sent, [*filter(is_blamed, sent), *filter(words.was_hit, sent)])
+            ):
                 client = self._lane_of(int(request.client.rpartition("-")[2]))
                 text = _short(vocabulary.plain(words.described([request])).replace("->", "→"))
                 mark = Mark(Kind.REQUEST, request.node, request.time, arrival(request), request.index, text, step)
-                yield replace(mark, peer=client, disturbed=is_hit(request), blamed=is_blamed(request))
-                if (reply := replies.get(request.index)) is not None and arrival(reply) > reply.time:
+                yield replace(mark, peer=client, disturbed=words.was_hit(request), blamed=is_blamed(request))
+                if (reply := words.replies.get(request.index)) is not None and arrival(reply) > reply.time:
                     mark = Mark(Kind.REPLY, request.node, reply.time, arrival(reply), reply.index)
                     yield replace(mark, peer=client, disturbed=True)
 
@@ -262,7 +261,10 @@ class _Scene:
                 lane = lanes.get(faults.get(index, index)) or self._lane_of_event(event)
                 time = event.time if step is None else self._times[step - 1]
                 text = self._entry.kind if step is None else self._entry.facts[step - 1][1]
-                found.append(Mark(Kind.EVENT, lane, time, time, index, _short(text), step, wrong=is_wrong))
+                is_proof = is_wrong or index in self._entry.cited
+                found.append(
+                    Mark(Kind.EVENT, lane, time, time, index, _short(text), step, wrong=is_wrong, proof=is_proof)
+                )
         return found
 
     def _lane_of_event(self, event: Event) -> str:
@@ -286,7 +288,7 @@ def _held(grant: Grant, clock_error: float) -> Iterator[tuple[int, int, bool]]:
         return
     for renewal in grant.renewals:
         if renewal.outcome == "ok" and renewal.invoke.time <= grant.end:
-            if answered + lease < renewal.invoke.time:
+            if answered + lease < renewal.last_time:
                 yield start, max(start, asked + lease), True
                 start = min(renewal.last_time, grant.end)
             asked, answered, lease = renewal.invoke.time, renewal.last_time, renewal.lease_ns or lease

@@ -60,6 +60,7 @@ class Drawn(NamedTuple):
 
 def drawn(entry: BugEntry, view: HistoryView, wire: Sequence[Record] = ()) -> Drawn | None:
     """Return the picture of an entry of this history; None if the entry cites no event."""
+    entry = entry.brief
     if (shown := pictures.of(entry, view, wire)) is None:
         return None
     periods = [(time / 1e6, time / 1e6) for time, _ in entry.facts]
@@ -125,7 +126,9 @@ class _Drawing:
         """Give each label the lowest line of its lane that has room, to the right of its mark or else to the left."""
         placed: defaultdict[str, list[_Label]] = defaultdict(list)
         labelled = (mark for mark in self._picture.marks if mark.step or (mark.text and mark.kind not in _BARS))
-        for mark in sorted(labelled, key=lambda mark: (-mark.wrong, -mark.blamed, not mark.step, -mark.disturbed)):
+        for mark in sorted(
+            labelled, key=lambda mark: (-mark.wrong, -mark.proof, -mark.blamed, not mark.step, -mark.disturbed)
+        ):
             others = placed[mark.lane]
             for label in self._places(mark):
                 near = (other for other in others if other.row == label.row)
@@ -137,7 +140,7 @@ class _Drawing:
     def _places(self, mark: Mark) -> Iterator[_Label]:
         x, badge = self._anchor(mark), BADGE * bool(mark.step)
         text = "✗ " * mark.wrong + mark.text + " (at fault)" * mark.blamed
-        width = badge + _width(text) * (1.15 if mark.wrong or mark.blamed else 1)
+        width = badge + _width(text) * (1.15 if mark.proof or mark.blamed else 1)
         # Without a number, only its centre shows what a label belongs to.
         is_centred = not badge and mark.kind is not Kind.FAULT
         lefts = (x - width / 2,) if is_centred else (x - 9, x + 9 - width)
@@ -219,10 +222,10 @@ class _Drawing:
         bar, dot = '<rect x="0" y="-6" width="20" height="12" rx="3"/>', '<path d="M0 0H16"/><circle cx="16" r="4"/>'
         keys = [(str(kind), bar, text) for kind, text in _LEGEND.items() if any(mark.kind is kind for mark in marks)]
         keys.append(("call", dot, "call and its answer"))
-        if any(mark.disturbed and not mark.wrong for mark in marks):
+        if any(mark.disturbed and not mark.proof for mark in marks):
             keys.append(("call disturbed", dot, "failed, delayed or lost"))
         if any(mark.wrong for mark in marks):
-            keys.append(("call key-of-wrong", dot, "the violation"))
+            keys.append(("call key-of-wrong", dot, "proof of the violation"))
         for classes, shape, text in keys:
             yield f'<g transform="translate({x} {y})"><g class="{classes}">{shape}</g>'
             yield f'<text class="key" x="27" y="4">{text}</text></g>'
@@ -270,9 +273,8 @@ def _width(text: str) -> float:
 
 
 def _classes(mark: Mark) -> str:
-    return (
-        mark.kind + " blamed" * mark.blamed + " wrong" * mark.wrong + " disturbed" * (mark.disturbed and not mark.wrong)
-    )
+    emphasis = " proof" if mark.proof else " disturbed" * mark.disturbed
+    return mark.kind + " blamed" * mark.blamed + " wrong" * mark.wrong + emphasis
 
 
 def _period(mark: Mark) -> str:

@@ -13,7 +13,6 @@ from checker.operations import LOST, Operation
 from checker.timeline import Timeline
 from fencepost.diagnosis.clusters.incident import is_failure
 from fencepost.diagnosis.facts import call_words
-from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.history_view import HistoryView
 
 US = 1_000
@@ -22,6 +21,8 @@ US = 1_000
 POINTS_MAX = 120_000
 #: The approximate number of bars in the rate plot.
 BINS = 160
+#: How a call can end. The embedded JSON has the places in this list.
+ENDINGS = ("ok", "fail", "info", "open")
 
 
 class InternTable:
@@ -60,7 +61,7 @@ def points(view: HistoryView, violations_ns: Sequence[int] = ()) -> Points:
         columns["index"].append(call.index - last_index)
         last_time, last_index = time, call.index
         columns["latency"].append(max(0, (view.end if is_open else call.last_time) - call.invoke.time) // US)
-        columns["ending"].append(Ending.OPEN if is_open else Ending[call.outcome.upper()])
+        columns["ending"].append(_ending(call))
         columns["f"].append(names["f"].number("check" if call.f == LOST else call.f))
         columns["process"].append(names["process"].number(view.timeline.client(call.process)))
         columns["key"].append(names["key"].number(call.key))
@@ -70,6 +71,10 @@ def points(view: HistoryView, violations_ns: Sequence[int] = ()) -> Points:
         columns["answer"].append(names["answer"].number(_answer(call)))
     tables = {name: table.list() for name, table in names.items()}
     return Points(columns, tables, periods, len(view.operations), len(kept))
+
+
+def _ending(call: Operation) -> int:
+    return ENDINGS.index("open" if call.completion is None else call.outcome)
 
 
 def _answer(call: Operation) -> str:
@@ -103,19 +108,15 @@ def _thinned(
     return sorted([*kept.values(), *sample], key=lambda call: call.index), periods
 
 
-def _latency(call: Call) -> int:
-    return 0 if call.completion is None else call.completion.time - call.invoke.time
-
-
-def rates(calls: Iterable[Call], end: int) -> dict[str, Any]:
+def rates(calls: Iterable[Operation], end: int) -> dict[str, Any]:
     """Count completions by outcome in bins of a round width, starting at time 0."""
     width_ms = _round_width(end / 1e6 / BINS)
     count = max(1, math.ceil(end / 1e6 / width_ms)) if end else 0
-    bins = {ending: [0] * count for ending in (Ending.OK, Ending.FAIL, Ending.INFO)}
+    bins = {ending: [0] * count for ending in ENDINGS[:-1]}
     for call in calls:
         if call.completion is not None and count:
-            bins[call.ending][min(count - 1, int(call.completion.time / 1e6 / width_ms))] += 1
-    return {"width_ms": width_ms, **{ending.name.lower(): counts for ending, counts in bins.items()}}
+            bins[call.outcome][min(count - 1, int(call.completion.time / 1e6 / width_ms))] += 1
+    return {"width_ms": width_ms, **bins}
 
 
 def _round_width(width_ms: float) -> float:
@@ -165,16 +166,16 @@ def format_value(value: Any) -> str:
     return str(value)
 
 
-def latencies(calls: Iterable[Call]) -> list[dict[str, Any]]:
+def latencies(calls: Iterable[Operation]) -> list[dict[str, Any]]:
     """Return the count and the latency percentiles in ms for each operation and outcome."""
-    groups: dict[tuple[str, Ending], list[float]] = {}
+    groups: dict[tuple[str, int], list[float]] = {}
     for call in calls:
-        groups.setdefault((call.invoke.f, call.ending), []).append(_latency(call) / 1e6)
+        groups.setdefault((call.f, _ending(call)), []).append((call.last_time - call.invoke.time) / 1e6)
     rows = []
     for (f, ending), values in sorted(groups.items()):
         values.sort()
-        row: dict[str, Any] = {"f": f, "ending": ending.name.lower(), "count": len(values), "p50": None}
-        if ending is not Ending.OPEN:
+        row: dict[str, Any] = {"f": f, "ending": ENDINGS[ending], "count": len(values), "p50": None}
+        if ENDINGS[ending] != "open":
             row |= {name: _percentile(values, share) for name, share in _PERCENTILES}
         rows.append(row)
     return rows

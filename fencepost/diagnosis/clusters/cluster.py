@@ -12,6 +12,7 @@ from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import PROBE_NS
 from checker.faults.traits import Effect, Topology, traits
 from checker.history import NEMESIS, OPEN, Event, Operation
+from checker.operations import is_answered
 from checker.timeline import NANOSECONDS, Leader, Timeline
 from checker.verdict import Fault
 from fencepost.diagnosis.first_violations import shown_at
@@ -115,14 +116,15 @@ class Cluster:
         """Return the position from which a fault certainly had its effect."""
         return self._injected.get(fault.id) or OPEN
 
-    def onset_ns(self, fault: Fault, calls: Iterable[Operation]) -> int:
-        """Return the time at which to show a fault's start among some calls.
+    def onset_ns(self, fault: Fault) -> int:
+        """Return the time at which to show a fault's start.
 
         A node goes down at some time between the fault's start and its verification, and so after its last answer.
         """
         verified = self._injected.get(fault.id) or fault.start
-        answered = (call for call in calls if call.outcome != "info" and fault.start < call.end < verified)
-        own = (call for call in answered if self.down([fault]) & {call.node, self.server(call)})
+        answered = (call for call in self.history.operations if fault.start < call.end < verified and is_answered(call))
+        stopped = set(fault.targets) if restarts(fault) else self.down([fault])
+        own = (call for call in answered if stopped & {call.node, self.server(call)})
         return max((call.last_time + 1 for call in own), default=round(fault.start_s * NANOSECONDS))
 
     def throughout(self, call: Operation) -> list[Fault]:

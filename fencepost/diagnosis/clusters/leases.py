@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from itertools import pairwise, takewhile
 
 from msgspec.structs import replace
@@ -11,9 +10,8 @@ from checker.claims import asserted, availability
 from checker.history import OPEN, Operation
 from checker.operations import refused
 from checker.timeline import NANOSECONDS
-from checker.verdict import Fault
-from fencepost.diagnosis.clusters import clocks, wording
-from fencepost.diagnosis.clusters.cluster import Cluster, shifts_clock
+from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant, is_refusal
 
@@ -37,8 +35,6 @@ def lease_did_not_end(incident: Incident) -> Diagnosis | None:
         heading="stuck lock",
         may_be_client=not (in_lease or others_end),
     )
-    if _was_set_back(in_lease, cluster, grant, lasted_s - lease_s):
-        return replace(found, cause=clocks.ONLY_FAULT, fix=clocks.FIX, docs=clocks.DOCS)
     leader = cluster.leader_at(grant.end)
     failures = [fault for fault in in_lease if leader is not None and cluster.takes_out(fault, leader)]
     if not failures or not (elected := cluster.elections(grant.end, refusal.index)):
@@ -49,17 +45,6 @@ def lease_did_not_end(incident: Incident) -> Diagnosis | None:
         cause="leases ended under the leader that had granted them, but this one passed to a new leader" * others_end,
         fix="make a new leader expire the leases that it inherits" * others_end,
         docs="mistakes#an-inherited-lease" * others_end,
-    )
-
-
-def _was_set_back(in_lease: Sequence[Fault], cluster: Cluster, grant: Operation, overdue_s: float) -> bool:
-    """Return whether the only fault set the granting node's wall clock back, by more than its lease was overdue."""
-    if len(in_lease) != 1 or in_lease != cluster.story_faults or not shifts_clock(fault := in_lease[0]):
-        return False
-    details = cluster.timeline.details.get(fault.id, {})
-    is_enough = details.get("clock") == "wall" and -(details.get("jump") or 0) / NANOSECONDS > overdue_s
-    return (
-        is_enough and grant.end < cluster.in_effect_from(fault) and cluster.possible_servers(grant) <= {*fault.targets}
     )
 
 

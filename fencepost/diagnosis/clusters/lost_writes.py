@@ -65,8 +65,14 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
         when = wording.when(incident.faults, cluster) + _took_over(successor, cluster)
         return replace(lost(incident, write), when=when)
     when = _moment(fault, write, node, cluster) + _took_over(successor, cluster)
-    fix = _fix_after_failure(incident, write, wrong)
-    return replace(lost(incident, write), when=when, cause=cause, fix=fix, docs=UNREPLICATED)
+    found = replace(lost(incident, write), when=when, cause=cause)
+    # A restarted node may not have applied its log, and after further faults a majority may have followed a stale node.
+    has_other_fix = (
+        cluster.restarted(incident.faults, wrong.end) or list(filterfalse(shifts_clock, incident.faults))[1:]
+    )
+    if has_other_fix or cluster.elections(write.index, wrong.end)[1:]:
+        return found
+    return replace(found, fix=_majority_first(write), docs=UNREPLICATED)
 
 
 def undone_by_returning_node(incident: Incident) -> Diagnosis | None:
@@ -107,13 +113,9 @@ def forgotten_grant(incident: Incident) -> Diagnosis | None:
     suspects = list(filter(restarts, incident.faults)) or incident.faults
     if _may_have_diverged(incident) or controls.is_lost_without(incident, suspects):
         return found
-    if cluster.all_restarted(incident.faults) and _has_lease(incident):
-        if controls.outlived(incident, suspects):  # so grants are stored
-            return replace(found, when=f"{found.when}; some locks were still held after that")
+    if cluster.all_restarted(incident.faults) and _has_lease(incident) and not controls.outlived(incident, suspects):
         fix = "store a grant on disk before confirming it, and restore it with its lease at a restart"
         return replace(found, cause="the lock did not survive the restart of all nodes", fix=fix)
-    if incident.reuses_token and successor:
-        return replace(found, cause=_NOT_INHERITED)
     return found
 
 
@@ -129,21 +131,7 @@ def lost(incident: Incident, write: Operation) -> Diagnosis:
     assert incident.wrong is not None
     calls = write.index, incident.wrong.index
     ending = _contradiction(incident, write, incident.wrong)
-    heading = "two holders" if _granted_again_by_former_leader(incident, write, incident.wrong) else ""
-    return Diagnosis(f"lost {_noun(write)}", f"{summary} {ending}", origin=write.index, calls=calls, heading=heading)
-
-
-def _granted_again_by_former_leader(incident: Incident, write: Operation, wrong: Operation) -> bool:
-    """Return whether a deposed leader's client got a held lock, while the node that had granted it met no fault.
-
-    The deposed leader may never have heard of the first grant, so nothing shows that the cluster lost that.
-    """
-    cluster = incident.cluster
-    node = cluster.server(write)
-    if node is None or not (incident.was_held and is_grant(wrong)):
-        return False
-    former = {leader.node for leader in cluster.timeline.leaders if leader.index < write.index} - {node}
-    return cluster.contact(wrong) in former and not any(cluster.takes_out(fault, node) for fault in incident.faults)
+    return Diagnosis(f"lost {_noun(write)}", f"{summary} {ending}", origin=write.index, calls=calls)
 
 
 def _contradiction(incident: Incident, write: Operation, wrong: Operation) -> str:
@@ -237,20 +225,6 @@ def _may_have_diverged(incident: Incident) -> bool:
         return False  # a wrong count admits no second holder
     earlier = (call for call in cluster.history.operations if call.index <= write.index)
     return any(second.invoke.time < first.last_time for first, second in pairwise(earlier))
-
-
-def _fix_after_failure(incident: Incident, write: Operation, wrong: Operation) -> str:
-    cluster = incident.cluster
-    restarted = bool(cluster.restarted(incident.faults, wrong.end))
-    fix = _majority_first(write) + " on disk" * restarted
-    checks = ["that a node applies its whole log before it answers"] if restarted else []
-    if restarted and write.token is not None:
-        # From a wrong count, the log replays with other tokens. Its releases then miss, and later grants fail.
-        checks.append("that its snapshots have the token counter")
-    if incident.faults[1:] or cluster.elections(write.index, wrong.end)[1:]:
-        # A majority may have had the write, and then followed a node that had missed it.
-        checks.append("how leaders are elected and logs are repaired")
-    return f"{fix}; if that is so already, check {', and '.join(checks)}" if checks else fix
 
 
 def _successor(incident: Incident, node: str | None) -> str | None:

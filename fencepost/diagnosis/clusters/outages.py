@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import re
 
-from checker import panics
 from checker.claims import availability, node_exits, progress, recovery
 from checker.history import OPEN, Operation
-from checker.operations import is_answered
 from checker.timeline import NANOSECONDS
-from checker.verdict import Fault
 from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
@@ -35,7 +32,7 @@ def node_died_at_restart(incident: Incident) -> Diagnosis | None:
         return None
     return Diagnosis(
         "node did not rejoin",
-        f"{node} did not stay up after its restart{_last_words(node, dead_s, cluster)}",
+        f"{node} did not stay up after its restart",
         wording.when(own[-1:], cluster),
         node=node,
     )
@@ -58,54 +55,6 @@ def _death(incident: Incident) -> tuple[str, float] | None:
     # A node that dies during its own fault gets no exit event, so only the probe has recorded that it is dead.
     dead = (match[1] for probe in probes if (match := _DEAD.search(probe.error or "")))
     return next(((node, cluster.seconds(details.index)) for node in dead), None)
-
-
-def _last_words(node: str, dead_s: float, cluster: Cluster) -> str:
-    """Return how a node's last process ended, and its panic or last line; nothing if the run did not record that."""
-    own = [one for one in cluster.exits(OPEN) if (one.value or {}).get("node") == node]
-    earlier = [event for event in own if event.time / NANOSECONDS <= dead_s]
-    how, _, log = str((earlier[-1].value or {}).get("says") or "").partition("; ") if earlier else ("", "", "")
-    lines = log.split("\n")[1:]
-    last = lines[panics.header(lines) or slice(-3, None)]
-    return f": {how}" * bool(how) + f"; it last logged: {' | '.join(map(str.strip, last))}" * bool(last)
-
-
-def node_stayed_out(incident: Incident) -> Diagnosis | None:
-    """A node's clients failed after its fault had ended, while the others granted locks.
-
-    The clients may have given the node up, as a circuit breaker does. So it is blamed only if a probe missed it too.
-    """
-    cluster = incident.cluster
-    if (failed := _failed_call(incident)) is None or (node := failed.node) is None or cluster.roams:
-        return None
-    own = (one for one in reversed(cluster.between(0, failed.index)) if node in one.targets)
-    fault = next((one for one in own if cluster.takes_out(one, node)), None)
-    if fault is None or not (serving := _serving_instead(cluster, failed, since=fault.end or OPEN)):
-        return None
-    waited = wording.duration(failed.last_time / NANOSECONDS - (fault.end_s or 0))
-    name, what = "clients not served", f"the clients of {node} got no lock"
-    if any(node in probe.missing for probe in cluster.timeline.ready if fault.start < probe.index):
-        name, what = "node did not rejoin", f"{node} served no client"
-    return Diagnosis(
-        name,
-        f"{what} for {waited} after its fault, while {wording.listed(serving)} granted locks",
-        wording.when([fault], cluster),
-        node=node,
-    )
-
-
-def _serving_instead(cluster: Cluster, failed: Operation, since: int) -> set[str]:
-    """Return the nodes that granted locks from a position on, and still answered when the `failed` call ended.
-
-    Return none if that call's node answered too, or was not asked.
-    """
-    later = (call for call in cluster.history.operations if call.f == "acquire" and since < call.index)
-    ended = [call for call in later if call.completion is not None and call.last_time <= failed.last_time]
-    own = [call for call in ended if call.node == failed.node]
-    if since > failed.index or not own or any(map(is_answered, own)):
-        return set()
-    latest = {call.node: call for call in ended}
-    return {call.node for call in ended if is_grant(call) and call.node and is_answered(latest[call.node])}
 
 
 def one_kind_of_call_fails(incident: Incident) -> Diagnosis | None:
@@ -140,51 +89,3 @@ def one_kind_of_call_fails(incident: Incident) -> Diagnosis | None:
 def _has_granted_since_last_fault(cluster: Cluster, last: Operation) -> bool:
     since = max(map(cluster.in_effect_from, cluster.between(0, last.index)), default=OPEN)
     return any(is_grant(call) and since < call.index and call.end < last.index for call in cluster.history.operations)
-
-
-def no_leader(incident: Incident) -> Diagnosis | None:
-    """A fault took out the leader, and from then on no other was seen and no lock was granted."""
-    cluster, failed = incident.cluster, _failed_call(incident)
-    end = incident.details.index if failed is None else (failed.completion or failed.invoke).index
-    if not _is_of_nodes(incident) or end is None or (leader := cluster.leader_at(end)) is None:
-        return None
-    fault = _last_failure_of(leader, cluster, end)
-    # Once the fault is over, its leader may lead again without the monitor noting a change.
-    if fault is None or _may_lead_again(incident, fault, end):
-        return None
-    faults = cluster.between(fault.start, end)
-    waited = wording.duration(cluster.seconds(end) - fault.start_s)
-    return Diagnosis(
-        "no leader",
-        f"no node took over from {leader} within {waited}, so no lock was granted",
-        wording.when(faults, cluster),
-    )
-
-
-def _last_failure_of(leader: str, cluster: Cluster, end: int) -> Fault | None:
-    """Return the fault that took out the last leader before a position, if no lock was granted since."""
-    elected = max(one.index for one in cluster.timeline.leaders if one.index < end)
-    granted = max((call.index for call in cluster.history.operations if is_grant(call) and call.end < end), default=0)
-    faults = (one for one in cluster.between(granted, end) if elected < one.start)
-    return next(
-        (one for one in faults if granted < cluster.in_effect_from(one) and cluster.takes_out(one, leader)), None
-    )
-
-
-def _may_lead_again(incident: Incident, fault: Fault, end: int) -> bool:
-    """Return whether the old leader may have resumed. After a restart, it would have needed a new term."""
-    if (fault.healing or OPEN) > end:
-        return False
-    return not restarts(fault) or any(leader.term is None for leader in incident.cluster.timeline.leaders)
-
-
-def _is_of_nodes(incident: Incident) -> bool:
-    """Return whether a violation is an outage, and not one of a few clients whose nodes served others."""
-    return incident.finding.claim in _CLAIMS and incident.details.clients is None
-
-
-def _failed_call(incident: Incident) -> Operation | None:
-    """Return the last call of an outage, if it got an error or no answer. A refusal comes from a node that serves."""
-    if not _is_of_nodes(incident) or not incident.cited or is_answered(incident.cited[-1]):
-        return None
-    return incident.cited[-1]

@@ -46,12 +46,13 @@ def of_reply(found: Diagnosis, incident: Incident, replies: Sequence[Record]) ->
     )
 
 
-def of_witness(found: Diagnosis, incident: Incident) -> Diagnosis:
-    """Return the diagnosis of a lost grant, corrected if the nodes were then seen to still have that grant."""
+def of_loss(found: Diagnosis, incident: Incident) -> Diagnosis:
+    """Return the diagnosis of a lost grant, named after its symptom unless the run shows how the grant was lost."""
     grant, rival, cluster = incident.write, incident.wrong, incident.cluster
-    is_alive = incident.details.witness.evidence == Source.GRANT and incident.details.holder == found.origin
-    if found.name != "lost grant" or not is_alive or grant is None or rival is None or not is_grant(rival):
+    if found.name != "lost grant" or grant is None or rival is None or not is_grant(rival):
         return found
+    if incident.details.witness.evidence != Source.GRANT or incident.details.holder != found.origin:
+        return found if found.cause else replace(found, heading="two holders" if incident.was_held else "stale token")
     first, second = (wording.client(call, cluster) for call in (grant, rival))
     summary = f"the lock was granted to {second} although the cluster still had {first}'s grant"
     found = replace(found, heading="two holders", summary=summary)

@@ -10,7 +10,7 @@ thing that can have happened in between. Wrong advice costs its reader more than
    explanation, and the run has no such violation without it (`controls`).
 4. It names a node only if that node must have served the call. See `Cluster.server`, and `proof` for its reply.
 
-To name another failure, write a function from an `Incident` to a `Diagnosis` or None, and add it to `RULES`.
+A rule is a function from an `Incident` to a `Diagnosis` or None. A new one needs two recorded runs that show it.
 """
 
 from __future__ import annotations
@@ -57,8 +57,6 @@ RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
     leases.lease_did_not_end,
     outages.node_died_at_restart,
     outages.one_kind_of_call_fails,
-    outages.node_stayed_out,
-    outages.no_leader,
 )
 
 
@@ -88,7 +86,7 @@ def diagnose(
     found = next(filter(None, (rule(incident) for rule in RULES)), None)
     if found is None:
         return None
-    found = proof.of_witness(found, incident)
+    found = proof.of_loss(found, incident)
     if replies is not None:
         found = proof.of_reply(found, incident, replies)
     if not incident.needs_its_faults:

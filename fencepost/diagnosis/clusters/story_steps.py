@@ -14,14 +14,17 @@ from collections.abc import Iterator, Sequence
 
 from checker.history import OPEN, Operation
 from checker.timeline import NANOSECONDS, Leader
-from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.clusters.cluster import Cluster, restarts
+from fencepost.diagnosis.clusters.incident import is_failure
 
 
-def sent_ns(call: Operation, node: str | None, cluster: Cluster, calls: Sequence[Operation]) -> int:
-    """Return the latest time at which a node can have answered one of these calls."""
+def sent_ns(call: Operation, node: str | None, cluster: Cluster) -> int:
+    """Return the latest time at which a node can have answered a call."""
+    if is_failure(call):
+        return call.last_time
     lasting = (fault for fault in cluster.between(call.end, call.end) if call.end < (fault.healing or OPEN))
-    stopping = (fault for fault in lasting if node in cluster.down([fault]) and call.outcome != "info")
-    onsets_ns = [cluster.onset_ns(fault, calls) for fault in stopping if call.index < cluster.in_effect_from(fault)]
+    stopping = (fault for fault in lasting if node in (fault.targets if restarts(fault) else cluster.down([fault])))
+    onsets_ns = [cluster.onset_ns(fault) for fault in stopping if call.index < cluster.in_effect_from(fault)]
     return min([call.last_time, *(onset_ns - 1 for onset_ns in onsets_ns)])
 
 

@@ -9,6 +9,7 @@ Most bugs match no rule, and a rule can be wrong. So every violation gets the sa
 4. `nodes` has the faults and elections before the violation, and what the nodes themselves reported.
 5. `witness` has the calls that showed a grant or its session to be alive.
 6. Repeats are folded, and whatever is left out of the period is counted.
+7. A fact is `context` unless it is a decisive call, a call that a fault hit, or a fault or election next to those.
 """
 
 from fencepost.diagnosis.facts.fact import Fact

@@ -34,7 +34,7 @@ def request(calls: Sequence[Operation], cluster: Cluster, *, with_key: bool = Fa
     first = calls[0]
     clients = sorted({cluster.timeline.client(call.process) for call in calls})
     verb = _VERBS.get(first.f, first.f)
-    if all(_is_death(call) for call in calls):
+    if all(is_death(call) for call in calls):
         verb = "end"
     who = f"client{'s' * (len(clients) > 1)} {', '.join(map(str, clients))}"
     of_each = [[*_options(call, cluster), *(_caller(call) if with_thread else ())] for call in calls]
@@ -48,7 +48,7 @@ def request(calls: Sequence[Operation], cluster: Cluster, *, with_key: bool = Fa
     return f"{who} {verb}{'s' * (len(clients) == 1)}{what} {', '.join(options)}".rstrip()
 
 
-def _is_death(call: Operation) -> bool:
+def is_death(call: Operation) -> bool:
     """Return whether a call only stands for the death of a holder, which a history records as a release."""
     return call.f == "release" and call.error in (error_reasons.KILLED, error_reasons.DIED)
 

@@ -15,13 +15,11 @@ from fencepost.diagnosis.clusters import story_steps
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.incident import is_failure, is_grant
 from fencepost.diagnosis.facts import call_words
-from fencepost.diagnosis.facts.fact import Fact, clock, invocations, repeats
+from fencepost.diagnosis.facts.fact import PROMPT_NS, Fact, clock, invocations, repeats
 from fencepost.diagnosis.facts.requests import Requests
 
 #: An entry has this many lines of calls, unless more are decisive. Its report has all.
 LINES_MAX = 16
-#: The start of a call is given if it took longer than this, since it may have taken effect at any time in between.
-PROMPT_NS = 100_000_000
 _OF_PROCESS = {FORK: "forks a child, which releases the lock and exits", DROP: "drops its unused lock objects"}
 
 #: Calls that differ only in their times.
@@ -113,7 +111,7 @@ def facts(
         else:
             omitted = [call for group in neighbours for call in group]
             text = f"({counted(len(omitted), 'more call')}, with {counted(sum(map(is_grant, omitted)), 'grant')})"
-            found.append(Fact(lines.time(omitted[0]), text, invocations(omitted)))
+            found.append(Fact(lines.time(omitted[0]), text, invocations(omitted), context=True))
     first_ns = min(call.invoke.time for call in decisive)
     last_ns = max(map(lines.time, calls))
     return [*found, *requests.in_background(calls, first_ns, last_ns), *_of_processes(cluster, calls[0].index, end)]
@@ -142,7 +140,7 @@ class _Lines:
         self, calls: Sequence[Operation], decisive: Sequence[Operation], cluster: Cluster, requests: Requests, end: int
     ) -> None:
         self._calls = calls
-        self._decisive = decisive
+        self._decisive = set(invocations(decisive))
         self._cluster = cluster
         self._requests = requests
         self._end = end
@@ -155,18 +153,17 @@ class _Lines:
         if self._is_pending(call):
             return call.invoke.time
         cluster = self._cluster
-        return story_steps.sent_ns(call, cluster.contact(call) or cluster.server(call), cluster, self._decisive)
+        return story_steps.sent_ns(call, cluster.contact(call) or cluster.server(call), cluster)
 
     def groups(self, changes_ns: Sequence[int]) -> list[Group]:
         """Fold the calls that are alike between two changes of the lock's holder or of the cluster."""
-        decisive = set(invocations(self._decisive))
         groups: dict[Hashable, Group] = {}
         changes = 0
         for call in self._calls:
             changes_holder = call.outcome == "ok" and call.f in ("acquire", "release")
             if self._is_pending(call):
                 groups[call.index] = [call]
-            elif changes_holder or call.index in decisive:
+            elif changes_holder or call.index in self._decisive:
                 changes += 1
                 groups[call.index] = [call]
             else:
@@ -190,7 +187,8 @@ class _Lines:
             text += f"; the reply arrives at {clock(first.last_time)}"
         if sent := self._requests.of(first):
             text += f" [{self._requests.described(sent)}]"
-        return Fact(time_ns, text, invocations(group), tuple(request.index for request in sent))
+        is_context = first.index not in self._decisive and not any(map(self._requests.was_hit, sent))
+        return Fact(time_ns, text, invocations(group), tuple(request.index for request in sent), is_context)
 
     def _is_pending(self, call: Operation) -> bool:
         return call.completion is None or position(call) > self._end

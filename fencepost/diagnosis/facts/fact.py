@@ -8,6 +8,9 @@ from typing import NamedTuple
 from checker.history import Operation
 from checker.timeline import NANOSECONDS
 
+#: The start of a call is given if it took longer than this, since it may have taken effect at any time in between.
+PROMPT_NS = 100_000_000
+
 
 class Fact(NamedTuple):
     """What happened at a time (ns). `events` are indexes of the history, and `requests` those of the wire log."""
@@ -16,6 +19,8 @@ class Fact(NamedTuple):
     text: str
     events: tuple[int, ...] = ()
     requests: tuple[int, ...] = ()
+    #: Whether a short entry may leave it out.
+    context: bool = False
 
 
 def invocations(calls: Iterable[Operation]) -> tuple[int, ...]:

@@ -35,14 +35,20 @@ def faults_and_leaders(
     of_round = (fault for fault in reversed(earlier) if cluster.round_start <= fault.start)
     shown = list(dict.fromkeys([*during[:half], *during[-half:], *of_round]))[:FAULTS_MAX]
 
-    found = [fact for fault in faults if fault in shown for fact in _of_fault(fault, cluster, decisive, end)]
+    # Each fault of a short story matters. Among many random ones, the nearest to the decisive calls say most.
+    nearest = shown if len(faults) <= FAULTS_MAX else during or earlier[-1:]
+    if len(nearest) > FAULTS_MAX:
+        nearest = [nearest[0], nearest[-1]]
+    found: list[Fact] = []
+    for fault in (fault for fault in faults if fault in shown):
+        found += (fact._replace(context=fault not in nearest) for fact in _of_fault(fault, cluster, end))
     for group in (earlier, during):
         if omitted := [fault for fault in group if fault not in shown]:
             kinds = ", ".join(dict.fromkeys(fault.kind for fault in omitted))
             text = f"({counted(len(omitted), 'more fault')} from here on: {kinds})"
-            found.append(Fact(_ns(omitted[0].start_s), text, tuple(fault.start for fault in omitted)))
+            found.append(Fact(_ns(omitted[0].start_s), text, tuple(fault.start for fault in omitted), context=True))
     if cluster.size > 1:
-        found += _leaders(cluster, min([first, *(fault.start for fault in shown)]), end, decisive)
+        found += _leaders(cluster, min([first, *(fault.start for fault in shown)]), start, end, decisive)
     return found
 
 
@@ -54,23 +60,27 @@ def _matters(fault: Fault, clients: set[str], since: int) -> bool:
     return traits(fault.kind).client_facing or not clients.isdisjoint(fault.targets)
 
 
-def _of_fault(fault: Fault, cluster: Cluster, calls: Sequence[Operation], end: int) -> Iterator[Fact]:
+def _of_fault(fault: Fault, cluster: Cluster, end: int) -> Iterator[Fact]:
     doubt = "" if fault.took_effect else " (its effect was not verified)"
-    yield Fact(cluster.onset_ns(fault, calls), wording.happening(fault, cluster) + doubt, (fault.start,))
+    yield Fact(cluster.onset_ns(fault), wording.happening(fault, cluster) + doubt, (fault.start,))
     if fault.healing is not None and fault.healing_s is not None and fault.healing < end:
         yield Fact(_ns(fault.healing_s), wording.ending(fault, cluster), (fault.healing,))
 
 
-def _leaders(cluster: Cluster, start: int, end: int, calls: Sequence[Operation]) -> Iterator[Fact]:
+def _leaders(cluster: Cluster, since: int, start: int, end: int, calls: Sequence[Operation]) -> Iterator[Fact]:
+    """Yield the leaders from the position `since` on. The one at `start`, its successor and the last matter most."""
     leaders = [leader for leader in cluster.timeline.leaders if leader.index < end]
-    for leader in [leader for leader in leaders if leader.index <= start][-1:] or leaders[:1]:
-        yield Fact(_ns(leader.time_s), f"{cluster.named(leader.node)} leads{leader.in_term}", (leader.index,))
-    elections = list(story_steps.elections(cluster, start, end, calls))
-    if omitted := elections[:-ELECTIONS_MAX]:
-        indexes = tuple(leader.index for _, leader in omitted)
-        yield Fact(omitted[0][0], f"({counted(len(omitted), 'more election')})", indexes)
-    for time_ns, leader in elections[-ELECTIONS_MAX:]:
-        yield Fact(time_ns, wording.election(leader, cluster), (leader.index,))
+    elections = list(story_steps.elections(cluster, since, end, calls))
+    later = [leader for _, leader in elections if start < leader.index]
+    nearest = [*([leader for leader in leaders if leader.index <= start][-1:] or leaders[:1]), *later[:1], *later[-1:]]
+    for leader in [leader for leader in leaders if leader.index <= since][-1:] or leaders[:1]:
+        text = f"{cluster.named(leader.node)} leads{leader.in_term}"
+        yield Fact(_ns(leader.time_s), text, (leader.index,), context=leader not in nearest)
+    if omitted := {leader.index: time_ns for time_ns, leader in elections[:-ELECTIONS_MAX] if leader not in nearest}:
+        yield Fact(min(omitted.values()), f"({counted(len(omitted), 'more election')})", tuple(omitted), context=True)
+    for time_ns, leader in elections:
+        if leader.index not in omitted:
+            yield Fact(time_ns, wording.election(leader, cluster), (leader.index,), context=leader not in nearest)
     for event in _recorded(cluster, BECAME_PRIMARY, end)[-ELECTIONS_MAX:]:
         node = str((event.value or {}).get("node"))
         yield Fact(event.time, f"{cluster.named(node)} reports that it is the primary", (event.index,))

@@ -17,7 +17,6 @@ from checker.error_reasons import Reason
 from checker.history import OPEN, Operation
 from checker.operations import LOST, refused, wait_end, was_leading
 from checker.timeline import NANOSECONDS
-from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
 from fencepost.request_effects import NEW_LEASE
@@ -29,7 +28,7 @@ _REJECTION = re.compile(r"error\b.*|[45]\d\d")
 _CLEAN_UP_REQUESTS_MAX = 3
 #: A client has read a reply within this time.
 _READ_NS = NANOSECONDS // 10
-HEED_RENEWAL = "read the reply to each renewal, and mark the lock as lost unless it confirms the owner"
+_HEED_RENEWAL = "read the reply to each renewal, and mark the lock as lost unless it confirms the owner"
 _DEADLINE = "compute one deadline, and bound every sleep, retry and request by what is left of it"
 
 
@@ -38,15 +37,15 @@ def observe(blame: Blame) -> Observation | None:
     kind = blame.details.kind
     call = blame.cited[-1]
     if kind == "late-answer":
-        return _overrun(blame, call)
+        return Observation() if blame.server_faults else _overrun(blame, call)
     if claim in (acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM):
         return _ended_early(blame, call)
-    if claim == asserted.CLAIM and call.reason is Reason.RAISED:
-        return Observation(culprit=Culprit(call))
+    if blame.server_faults:  # a client only passes its server's errors on
+        return None
     if claim == availability.CLAIM and kind == "keeps-failing":
         return _keeps_failing(blame, call)
-    if blame.server_faults:
-        return None
+    if claim in (asserted.CLAIM, availability.CLAIM) and call.reason is Reason.RAISED:
+        return Observation(culprit=Culprit(call))
     if claim == lost_lock.CLAIM:
         return _unnoticed_loss(blame, call)
     if claim == release_answers.CLAIM:
@@ -87,15 +86,11 @@ def _overrun(blame: Blame, call: Operation) -> Observation:
         if not pending or 2 * took_ns < call.last_time - start_of(call):
             continue
         seen = f"{name} waited {seconds(took_ns)} for the reply to {request.label}"
-        if blame.server_faults:
-            return Observation(seen)
         hint = "bound this request by what is left of the wait"
         if wait_end(call) - request.time < NANOSECONDS and not request.file:
             hint += "; many servers take a limit of 0 to mean none"
         return Observation(seen, hint, Culprit(call, request))
     seen = f"{name} {ending(call)}, {seconds(call.last_time - wait_end(call))} after its time limit"
-    if blame.server_faults:
-        return Observation(seen)
     # A call that never returned may be deadlocked, which no deadline would fix.
     return Observation(seen, _DEADLINE if refused(call) else "", culprit)
 
@@ -103,7 +98,7 @@ def _overrun(blame: Blame, call: Operation) -> Observation:
 def _ended_early(blame: Blame, call: Operation) -> Observation:
     seen = f"{blame.named(call)} {ending(call)}"
     if call.reason is not Reason.RAISED:
-        return Observation(seen, culprit=Culprit(call, waited=True))
+        return Observation(seen, culprit=None if blame.server_faults else Culprit(call, waited=True))
     shown_as = unexpected_exceptions.CLAIM
     if blame.server_faults:
         return Observation(seen, shown_as=shown_as)
@@ -121,30 +116,17 @@ def _ended_early(blame: Blame, call: Operation) -> Observation:
             Culprit(call, leases[-1], "whose lease expired during the wait"),
             shown_as,
         )
-    return Observation(seen, culprit=Culprit(call, last, "which failed"), shown_as=shown_as)
+    return Observation(seen, shown_as=shown_as)  # the server may be the one at fault
 
 
-def _keeps_failing(blame: Blame, call: Operation) -> Observation | None:
-    """Describe a client whose calls kept failing, unless its server may have been unable to serve."""
+def _keeps_failing(blame: Blame, call: Operation) -> Observation:
+    """Describe a client whose calls kept failing. It is to blame only if it no longer asked its server."""
     if not blame.faults:
-        raised = call.reason is Reason.RAISED
-        return Observation(culprit=Culprit(call), shown_as=unexpected_exceptions.CLAIM if raised else None)
-    if blame.wire and not blame.requests(call):
-        closed = re.search(r"connect|closed|socket|pipe", call.error or "", re.IGNORECASE)
-        if not blame.server_faults or _others_were_served(blame, call):
-            return Observation(
-                f"{blame.named(call)} failed without sending a request, long after the fault had ended",
-                "replace a connection that has failed, and reset the client's state with it" if closed else "",
-                Culprit(call),
-                recovery.CLAIM,
-            )
-    return None if blame.server_faults else Observation(culprit=Culprit(call), shown_as=recovery.CLAIM)
-
-
-def _others_were_served(blame: Blame, call: Operation) -> bool:
-    since = start_of(blame.cited[0])
-    granted = (other for other in blame.history.operations if (other.f, other.outcome) == ("acquire", "ok"))
-    return any(other.node == call.node and since < start_of(other) < end_of(call) for other in granted)
+        return Observation(shown_as=unexpected_exceptions.CLAIM if call.reason is Reason.RAISED else None)
+    if not blame.wire or blame.requests(call):
+        return Observation(shown_as=recovery.CLAIM)
+    seen = f"{blame.named(call)} failed without sending a request, long after the fault had ended"
+    return Observation(seen, culprit=Culprit(call), shown_as=recovery.CLAIM)
 
 
 def _unnoticed_loss(blame: Blame, call: Operation) -> Observation | None:
@@ -152,10 +134,6 @@ def _unnoticed_loss(blame: Blame, call: Operation) -> Observation | None:
         return None
     holder = blame.grants[0]
     sent = blame.sent_by(holder, end_of(holder), end_of(call))
-    if not sent:
-        return Observation(f"client {blame.client(holder)} sent no request after it acquired the lock")
-    if (last := sent[-1]).label == UNLABELLED:
-        return None
     since_loss = (request for request in sent if request.time > end_of(blame.grants[-1]))
     read = [request for request in since_loss if (blame.reply_arrival(request) or OPEN) < start_of(call) - _READ_NS]
     refusal = next(filter(blame.declined, read), None)
@@ -163,13 +141,10 @@ def _unnoticed_loss(blame: Blame, call: Operation) -> Observation | None:
         why = "after the lock had changed hands"
         return Observation(
             f"{refusal.label} of client {blame.client(holder)} got {blame.answer(refusal)} {why}",
-            HEED_RENEWAL,
+            _HEED_RENEWAL,
             Culprit(blame.sender(refusal), refusal, why),
         )
-    seen = f"the last request of client {blame.client(holder)}, {last.label},"
-    if not blame.answered(last, call):
-        return Observation(f"{seen} had no reply after {seconds(call.last_time - last.time)}")
-    return Observation(f"{seen} got {blame.answer(last)}")
+    return None
 
 
 def _wrong_answer(blame: Blame, call: Operation) -> Observation | None:

@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from checker.error_reasons import Reason
 from checker.history import Operation
-from checker.operations import LOST, confirms_hold
 from checker.run_warnings import ERROR_LENGTH_MAX
 from checker.timeline import NANOSECONDS
 from cluster.wire.log import Record
@@ -39,10 +38,8 @@ def seconds(duration_ns: int) -> str:
 
 def ending(call: Operation) -> str:
     """Return how a call ended, such as "raised OSError: no leader"."""
-    if confirms_hold(call):
-        return "answered that the lock was held"
     if call.outcome == "ok":
-        return "answered that the lock was lost" if call.f == LOST else "succeeded"
+        return "succeeded"
     if call.reason in _ENDINGS:
         return _ENDINGS[call.reason]
     error = textwrap.shorten(call.error or "no answer", ERROR_LENGTH_MAX, placeholder=" ...")

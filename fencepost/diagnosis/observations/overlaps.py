@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from checker.error_reasons import Reason
 from checker.history import Operation
-from checker.operations import refused, thread_of, wait_end
+from checker.operations import refused, thread_of
 from checker.timeline import NANOSECONDS
 from cluster.libraries.call_options import FORK
 from fencepost.diagnosis.blame import Blame, end_of, start_of
-from fencepost.diagnosis.observations.calls import HEED_RENEWAL, crossed_replies
-from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
+from fencepost.diagnosis.observations.calls import crossed_replies
+from fencepost.diagnosis.observations.observation import Culprit, Observation, seconds
 from fencepost.request_effects import frees_kernel_lock, may_write
 
 #: Events that are at most this far apart count as simultaneous. A traced client is slow.
@@ -23,9 +23,7 @@ _HEED_REFUSAL = "raise, or keep waiting, when the server refuses the lock"
 def observe(blame: Blame) -> Observation | None:
     if (grant := blame.short_lease) is not None and not blame.interventions:
         return Observation(
-            f"the lease of {blame.named(grant)} ended in its last second, although no call had changed it",
-            "the lease or its start may be rounded down to whole seconds",
-            Culprit(grant, why="whose lease ended early"),
+            f"the lease of {blame.named(grant)} ended in its last second, although no call had changed it"
         )
     if blame.overlap is None:
         return None
@@ -51,45 +49,6 @@ def _recovery(blame: Blame, holder: Operation, rival: Operation) -> Observation 
     )
 
 
-def _clean_up(blame: Blame, holder: Operation, _rival: Operation) -> Observation | None:
-    if (write := blame.late_clean_up) is None or (call := blame.sender(write)) is None:
-        return None
-    return Observation(
-        f"after an error, {blame.named(call)} sent {write.label}, which arrived while client {blame.client(holder)}"
-        " held the lock",
-        "after an error, change the lock only if it stores your owner; compare and write in one step",
-        Culprit(call, write),
-    )
-
-
-def _granted_locally(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
-    silent = [grant for grant in (holder, rival) if not blame.requests(grant)]
-    # Not every file operation is seen, and a nested acquire needs no request.
-    if len(silent) != 1 or blame.on_files or blame.shape == "one client":
-        return None
-    (grant,) = silent
-    calls = (call for call in blame.history.by_key[grant.key] if call.index < grant.index)
-    own = [call for call in calls if blame.client(call) == blame.client(grant)]
-    if not own or own[-1].f != "release" or not blame.requests(own[-1]):
-        return None
-    seen = f"{blame.named(grant)} succeeded without sending a request, although its previous call was a release"
-    return Observation(seen, culprit=Culprit(grant, why="which sent no request"))
-
-
-def _ignored_refusal(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
-    requests = blame.lock_requests(rival)
-    if not requests or not blame.was_refused(last := requests[-1]):
-        return None
-    # Some locks go on after a refusal in every acquire.
-    granting = [request for request in blame.lock_requests(holder) if request.label == last.label]
-    if not granting or blame.declined(granting[-1]):
-        return None
-    seen = f"{blame.named(rival)} reported success, although its last request, {last.label}, got {blame.answer(last)}"
-    # After a fault, the client may have read another reply than this one.
-    hint = "" if blame.faults else _HEED_REFUSAL
-    return Observation(seen, hint, Culprit(rival))
-
-
 def _unwritten(blame: Blame, _holder: Operation, _rival: Operation) -> Observation | None:
     if (grant := blame.unwritten_grant) is None:
         return None
@@ -97,16 +56,6 @@ def _unwritten(blame: Blame, _holder: Operation, _rival: Operation) -> Observati
     seen = f"{blame.named(grant)} succeeded without any successful write; its last request, {last.label}, got"
     hint = _HEED_REFUSAL if blame.was_refused(last) and not blame.faults else ""
     return Observation(f"{seen} {blame.answer(last)}", hint, Culprit(grant))
-
-
-def _ignored_refusal_of_renewal(blame: Blame, _holder: Operation, _rival: Operation) -> Observation | None:
-    if (renewal := blame.late_renewal) is None or (write := blame.ignored_refusal(renewal)) is None:
-        return None
-    return Observation(
-        f"{blame.named(renewal)} reported success, although {write.label} got {blame.answer(write)}",
-        HEED_RENEWAL,
-        Culprit(renewal),
-    )
 
 
 def _own_late_release(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
@@ -156,34 +105,6 @@ def _renewals_stopped(blame: Blame, holder: Operation, rival: Operation) -> Obse
     )
 
 
-def _one_client(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
-    if blame.shape != "one client" or blame.interventions or thread_of(holder) == thread_of(rival):
-        return None
-    forked = thread_of(holder)[0] != thread_of(rival)[0]
-    who = "a process and its forked child" if forked else "two threads or tasks"
-    seen = f"the holders are {who} of client {blame.client(holder)}"
-    if blame.wire and not blame.lock_requests(rival):
-        seen += "; the second acquire sent no request"
-    # A later grant may follow an expiry, and a simultaneous one a race.
-    if not 0 < start_of(rival) - end_of(holder) <= end_of(rival) - end_of(holder) < 2 * _MOMENT_NS:
-        return Observation(seen)
-    return Observation(seen, f"{who} must not share an owner, a session or a count of nested acquires", Culprit(rival))
-
-
-def _race(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
-    if blame.shape != "race" or blame.targeted or abs(end_of(rival) - end_of(holder)) > _MOMENT_NS:
-        return None
-    seen = f"the acquires of clients {blame.client(holder)} and {blame.client(rival)} ran at the same time"
-    start = min(start_of(holder), start_of(rival))
-    calls = blame.history.by_key[rival.key]
-    if any(call.f == "release" and start < call.last_time and start_of(call) < end_of(rival) for call in calls):
-        return Observation(f"{seen} as a release")  # which may be the one at fault
-    hint = "seeing that the lock is free and taking it must be one atomic step"
-    if blame.on_files or len(blame.lock_requests(rival)) == 1:  # it may have been one, on another file or key
-        hint = ""
-    return Observation(f"{seen}, and both succeeded", hint, Culprit(rival))
-
-
 def _woken_by_waiter(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
     """Describe a waiter that was granted the lock at the moment when one ahead of it left."""
     for ahead in blame.history.by_key[rival.key]:
@@ -195,72 +116,39 @@ def _woken_by_waiter(blame: Blame, holder: Operation, rival: Operation) -> Obser
             deciding = [request.label for request in blame.lock_requests(holder)[-1:]]
             since = blame.sent_by(rival, end_of(ahead) - _MOMENT_NS, end_of(rival))
             if not deciding or any(request.label in deciding or not blame.is_read(request) for request in since):
-                return Observation(seen)
+                return None
             hint = "a waiter that is woken must check again that no other client is ahead of it"
             return Observation(f"{seen}, and without another {deciding[0]}", hint, Culprit(rival, waited=True))
     return None
 
 
-def _intervention(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
-    if not (calls := blame.interventions) or (blame.request is not None and calls[-1] not in blame.process_events):
+def _end_of_process(blame: Blame, holder: Operation, _rival: Operation) -> Observation | None:
+    """Describe the only event between the grants, if it is a child's release or another client's exit that wrote."""
+    if len(blame.interventions) != 1 or (call := blame.interventions[0]) not in blame.process_events:
         return None
-    names = ", ".join(dict.fromkeys(map(blame.named, calls)))
-    seen = f"the overlapping grant followed {names}"
-    if len(calls) > 1:
-        return Observation(seen)
-    return _sole_intervention(blame, calls[0], seen, holder, rival)
-
-
-def _sole_intervention(blame: Blame, call: Operation, seen: str, holder: Operation, rival: Operation) -> Observation:
-    """Describe the only call between two overlapping grants. `seen` already names it."""
-    if requests := blame.lock_requests(call):
-        seen += f" ({', '.join(dict.fromkeys(request.label for request in requests))})"
-    if call.reason is Reason.RAISED:
-        seen += f", which {ending(call)}"
-    writes = [request for request in requests if not blame.is_harmless(request)]
-    if not writes and end_of(rival) - end_of(call) > 2 * _MOMENT_NS:  # the lock may have expired anyway
-        return Observation(seen)
-    foreign = call.f == FORK or (bool(writes) and blame.client(call) != blame.client(holder))
-    hint = OWN_LOCKS_ONLY if foreign and call in blame.process_events else ""
-    return Observation(seen, hint, Culprit(call, why="after which another client got the lock"))
-
-
-def _wait_ran_out(blame: Blame, _holder: Operation, rival: Operation) -> Observation | None:
-    waited_ns = end_of(rival) - start_of(rival)
-    if blame.faults or waited_ns < _MOMENT_NS or not 0 <= end_of(rival) - wait_end(rival) < _MOMENT_NS:
+    seen = f"the overlapping grant followed {blame.named(call)}"
+    if writes := [request.label for request in blame.lock_requests(call) if not blame.is_harmless(request)]:
+        seen += f" ({', '.join(dict.fromkeys(writes))})"
+    if call.f != FORK and (not writes or blame.client(call) == blame.client(holder)):
         return None
-    return Observation(
-        f"{blame.named(rival)} succeeded just as its wait ran out, after {seconds(waited_ns)}",
-        "a wait that runs out must fail, and never take the lock",
-        Culprit(rival),
-    )
+    return Observation(seen, OWN_LOCKS_ONLY, Culprit(call, why="after which another client got the lock"))
 
 
 def _late_call(blame: Blame, _holder: Operation, _rival: Operation) -> Observation | None:
     if blame.faults or blame.request is not None or blame.late_call is None:
         return None
     call, late_ns = blame.late_call
-    return Observation(
-        f"earlier, {blame.named(call)} had succeeded {seconds(late_ns)} after its lease ended",
-        "an expiry that is already under way must free only the lease that it was started for",
-    )
+    return Observation(f"earlier, {blame.named(call)} had succeeded {seconds(late_ns)} after its lease ended")
 
 
 #: The first match wins, so the rules with more direct evidence come first.
 _RULES = (
     _recovery,
-    _clean_up,
-    _granted_locally,
     _unwritten,
-    _ignored_refusal,
-    _ignored_refusal_of_renewal,
     _own_late_release,
     _release_by_other_thread,
     _renewals_stopped,
-    _one_client,
-    _race,
     _woken_by_waiter,
-    _intervention,
-    _wait_ran_out,
+    _end_of_process,
     _late_call,
 )

@@ -5,11 +5,11 @@ from __future__ import annotations
 from checker.claims import availability
 from checker.error_reasons import HELD, Reason
 from checker.history import Operation
-from checker.operations import is_answered, refused
+from checker.operations import is_answered
 from checker.timeline import NANOSECONDS
 from cluster.wire.log import Record
-from fencepost.diagnosis.blame import Blame, end_of, start_of
-from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
+from fencepost.diagnosis.blame import Blame, start_of
+from fencepost.diagnosis.observations.observation import Culprit, Observation, ending
 
 #: A waiter that polls asks again within this time.
 _POLL_NS_MAX = 3 * NANOSECONDS
@@ -19,12 +19,6 @@ def observe(blame: Blame) -> Observation | None:
     if blame.finding.claim != availability.CLAIM:
         return None
     return next(filter(None, (rule(blame, blame.cited[-1]) for rule in _RULES)), None)
-
-
-def _raised(_blame: Blame, asked: Operation) -> Observation | None:
-    if asked.reason is not Reason.RAISED:
-        return None
-    return Observation(culprit=Culprit(asked))
 
 
 def _cancelled(blame: Blame, asked: Operation) -> Observation | None:
@@ -42,29 +36,6 @@ def _cancelled(blame: Blame, asked: Operation) -> Observation | None:
     return None
 
 
-def _still_renewed(blame: Blame, asked: Operation) -> Observation | None:
-    if (holder := blame.last_holder) is None:
-        return None
-    last = blame.last_release or holder
-    if last.reason is Reason.STAGED or (last is holder and holder.outcome == "ok"):
-        return None
-    sent = blame.sent_by(holder, last.last_time, asked.last_time)
-    renewals = [request for request in sent if not blame.is_harmless(request) and blame.sender(request) is None]
-    if len(renewals) < 2 or (lasted_ns := renewals[-1].time - last.last_time) < (holder.lease_ns or 0):
-        return None
-    if last.value.get("drops"):
-        return Observation(
-            f"{seconds(lasted_ns)} after its lock object was dropped, the holder still sent {renewals[-1].label}",
-            "stop the renewals when the lock object is collected: they must refer to it only weakly",
-            Culprit(None, renewals[-1]),
-        )
-    seen = f"{blame.named(last)} {ending(last)}; {seconds(lasted_ns)} later its client still sent {renewals[-1].label}"
-    hint = f"when the {last.f} fails, stop the renewals or go on trying to free the lock"
-    if last.outcome == "ok":  # a session's keep-alives go on without any lock
-        return Observation(f"{seen} in the background")
-    return Observation(f"{seen} in the background", hint, Culprit(last, why="which left the lock held"))
-
-
 def _slept_on(blame: Blame, asked: Operation) -> Observation | None:
     """Describe a waiter that did not ask again, although its own answer or the next shows that the lock was free."""
     if (holder := blame.last_holder) is None or asked.error == HELD:
@@ -78,9 +49,7 @@ def _slept_on(blame: Blame, asked: Operation) -> Observation | None:
     answer = asked if asked.outcome == "ok" else next(filter(is_answered, later), None)
     event = "the release" if released else "the holder's grant had ended"
     seen = f"{blame.named(asked)} sent {request.label}, and did not try again soon after {event}"
-    if answer is None or answer.f != "acquire":
-        return Observation(seen)
-    if answer.outcome != "ok":
+    if answer is None or (answer.f, answer.outcome) != ("acquire", "ok"):
         return None
     return Observation(seen, _wake_up_hint(blame, request), Culprit(asked, why=f"also after {event}", waited=True))
 
@@ -137,11 +106,8 @@ def _failed_release(blame: Blame, _asked: Operation) -> Observation | None:
     if (release := blame.last_release) is None or release.reason is Reason.STAGED or release.value.get("drops"):
         return None
     seen = f"{blame.named(release)} {ending(release)}"
-    if release.outcome != "ok":
-        hit = blame.targeted if blame.targeted in blame.requests(release) else None
-        return Observation(seen, culprit=Culprit(release, hit, "which left the lock held"))
     requests = blame.lock_requests(release)
-    if not blame.wire or not all(map(blame.is_harmless, requests)):
+    if release.outcome != "ok" or not blame.wire or not all(map(blame.changed_nothing, requests)):
         return None
     culprit = Culprit(release, why="which reported success and changed nothing")
     if requests:
@@ -152,45 +118,5 @@ def _failed_release(blame: Blame, _asked: Operation) -> Observation | None:
     return Observation(f"{seen} without sending a request", culprit=culprit)
 
 
-def _never_ended(blame: Blame, asked: Operation) -> Observation | None:
-    holder = blame.last_holder
-    release = blame.last_release
-    if holder is None or holder.outcome == "fail" or (release is not None and release.outcome == "ok"):
-        return None
-    calls = [call for call in blame.history.by_key[asked.key] if holder.index < call.index <= asked.index]
-    if (extended := _extended_by_refusal(blame, calls)) is not None:
-        call, request = extended
-        hint = "change the expiry only if this acquire got the lock"
-        return Observation(f"refused acquires sent {request.label}", hint, Culprit(call, request))
-    if blame.on_files:  # no server ends a grant: the next client has to take it over
-        return Observation()
-    renewals = [call for call in calls if (call.f, call.outcome) == ("renew", "ok")]
-    if renewals and blame.request is None:
-        return Observation(culprit=Culprit(renewals[-1], why="which set its expiry"))
-    return Observation(culprit=None if blame.request else Culprit(holder, why="whose grant did not end"))
-
-
-def _extended_by_refusal(blame: Blame, calls: list[Operation]) -> tuple[Operation, Record] | None:
-    """Return the first refused acquire that set the lock's expiry, with that request."""
-    for call in filter(refused, calls):
-        for request in blame.lock_requests(call):
-            if "EXPIRE" in request.label and not blame.declined(request):
-                return call, request
-    return None
-
-
-def _after_release(blame: Blame, asked: Operation) -> Observation | None:
-    """Blame the only waiter that ended without a grant while the lock was last held."""
-    holder = blame.last_holder
-    release = blame.last_release
-    if holder is None or release is None or blame.request is not None:
-        return None
-    calls = (call for call in blame.history.by_key[asked.key] if holder.index < call.index < release.index)
-    unfinished = [call for call in calls if (call.f, call.outcome) == ("acquire", "info") and call is not asked]
-    if len(unfinished) != 1 or end_of(unfinished[0]) > end_of(release):
-        return None
-    return Observation(culprit=Culprit(unfinished[0], why="which ended without a grant"))
-
-
 #: The first match wins, so the rules with more direct evidence come first.
-_RULES = (_raised, _cancelled, _still_renewed, _slept_on, _left_behind, _failed_release, _never_ended, _after_release)
+_RULES = (_cancelled, _slept_on, _left_behind, _failed_release)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -11,13 +12,14 @@ from typing import Any
 
 import checker
 from checker import Finding
-from checker.claims import asserted, leases, linearizable, replica_digests
+from checker.claims import asserted, leases, linearizable, node_exits, replica_digests
 from checker.history import Event
 from checker.severity import is_safety, worst_first
 from cluster.code_identity import without_aliases
 from fencepost import vocabulary
 from fencepost.atomic_files import write_text
 from fencepost.diagnosis import clusters, first_violations
+from fencepost.exits import UserError
 from fencepost.report import bug_entry, explanation, node_logs, phrases, run_entries
 from fencepost.report.bug_entry import BugEntry, escaped
 from fencepost.report.descriptions import Recorded
@@ -140,7 +142,10 @@ def entry_of(
 def recorded(folder: RunFolder, finding: Finding, events: Sequence[Event]) -> Recorded:
     """Return a violation with what its stored run recorded. `folder` may be the path of a bare history."""
     stored = StoredRun(folder)
-    view = HistoryView.of(events, stored.diagnosis_options)
+    options = stored.diagnosis_options
+    with contextlib.suppress(UserError):  # the nodes' own log says how a call without an answer ended
+        options = replace(options, evidence=stored.options.evidence if stored.has_rules else None)
+    view = HistoryView.of(events, options)
     return Recorded(finding, view, stored.wire, folder if folder.path.is_dir() else None)
 
 
@@ -207,7 +212,7 @@ def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> It
         sources = {*node_logs.files(folder), *(source for line in entry.logs for source in line.split("  ")[1:2])}
         files = (file for source, file in node_logs.files(folder, clients=True).items() if source in sources)
         whole = ", ".join(file.relative_to(folder.path).as_posix() for file in files)
-        note = "**Logs** has the kinds of line that were new before the violation, the latest first."
+        note = "**Logs** has the kinds of line that were new before the violation."
         yield note + f" The whole logs: {escaped(whole)}." * bool(whole) + "\n"
     yield from _failed_checks(results)
     yield "## Versions\n"
@@ -236,6 +241,8 @@ def _failed_checks(results: Mapping[str, Any]) -> Iterator[str]:
     for claim, finding in first.items():
         lines = f"{claim}: {vocabulary.with_adapter_names(finding.message)}".splitlines()
         is_whole = claim in _WITH_REASONING or not finding.operations
+        if claim == node_exits.CLAIM:  # the message ends with the log's end
+            del lines[2 : -MESSAGE_LINES_MAX + 2]
         quoted += lines[: MESSAGE_LINES_MAX if is_whole else 1]
     yield from (f"    {escape_controls(line)}" for line in quoted)
     if any(map(_INDEXES.search, quoted)):

@@ -76,6 +76,8 @@ def _blames(outcome: Outcome) -> Iterator[Blame]:
 
 
 def _may_get_line(blame: Blame, scenario: Scenario) -> bool:
+    if blame.server_faults and blame.cited[-1].outcome == "info":  # no request makes a client guilty of an outage
+        return source_lines.may_find(blame)
     gains_requests = not blame.wire and with_requests(scenario).workload.wire
     return bool(gains_requests) or source_lines.may_find(blame)
 

@@ -1,17 +1,20 @@
-"""Hands the entries of stored runs and tests to `fact_check`."""
+"""Hands the entries of stored runs and tests to `fact_check` and `proofs`."""
 
 import json
 
 import msgspec
 
+import checker
+from checker.faults.unseen_syncs import CAVEAT
 from cluster.libraries.runtime import line_trace
 from fencepost.atomic_files import document
 from fencepost.locktest.results import bug_entries
-from fencepost.report import bug_entry, explanation
+from fencepost.report import bug_entry, explanation, picture
+from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.vocabulary import plain
-from tests.fencepost.diagnosis import fact_check
+from tests.fencepost.diagnosis import fact_check, proofs
 
 
 def _lines(path):
@@ -36,13 +39,22 @@ def raw_run(folder, cited):
 
 
 def _cited(finding):
-    late = finding.data.get("late_renewal")
+    late = finding.data.get("late_renewal") or finding.data.get("crossed_renewal")
     return [call.index for call in finding.operations] + [late] * (late is not None)
 
 
 def _check(entry, folder, cited, title=None):
     assert entry.steps or not cited
-    fact_check.check(msgspec.to_builtins(entry), raw_run(folder, cited), title)
+    stored, history, run = StoredRun(folder), checker.read(folder.history), raw_run(folder, cited)
+    run.settled = {
+        call.index: (call.outcome, call.token) for call in proofs.settled(history, stored.options).operations
+    }
+    assert len(entry.sentence.removesuffix(CAVEAT)) <= bug_entry.WIDTH
+    proofs.check(entry, history, stored.options, stored.wire)
+    fact_check.check(msgspec.to_builtins(entry), run, title)
+    view = HistoryView.of(history.events, stored.diagnosis_options)
+    if (shown := picture.of(entry.brief, view, stored.wire)) is not None:
+        fact_check.check_picture(msgspec.to_builtins(shown), msgspec.to_builtins(entry.brief), run)
 
 
 def check_test(result, directory):

@@ -69,13 +69,11 @@ def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
             ("LostWakeup", "subscribing"),
             ("walrus_110", "expiry"),
             ("CrossesReplies", "connection"),
-            ("k8s-patch", "atomic"),
             ("SetThenExpire", "expiry"),
             ("GivesUpAGrant", "undo"),
             ("WatchdogDies", "renewal"),
             ("EntersAfterTenSeconds", "refuses"),
             ("filelock_640", "cancelled"),
-            ("rounds-lease", "rounded"),
             ("round1-lock06", "check again"),
             ("round2-lock08", "connection"),
             ("round2-lock16", "reply to each renewal"),
@@ -97,7 +95,15 @@ def test_a_hint_comes_with_its_evidence(name, word, result_of):
 @pytest.mark.parametrize(
     "name",
     first_quick(
-        ["round2-lock03", "racy-free", "round2-lock05", pytest.param("kubernetes", marks=pytest.mark.slow), "crashing"],
+        [
+            "round2-lock03",
+            "FreesNextSession",
+            "ComparesClients",
+            "racy-free",
+            "round2-lock05",
+            pytest.param("kubernetes", marks=pytest.mark.slow),
+            "crashing",
+        ],
         1,
     ),
 )
@@ -156,16 +162,3 @@ def test_a_lock_that_a_restarted_server_keeps_gets_no_line():
     healed = 'nemesis kill {"fault": "f", "action": "healed", "targets": ["n1"]}'
     found = blame("available", f"{fault('kill', 'n1')}; {healed}; {waits(400)}{grant(0, 100)}; {STUCK}")
     assert culprit.find(found) is None
-
-
-@pytest.mark.parametrize(("reply", "blamed"), [("1", True), ("0", False)])
-def test_a_late_clean_up_is_blamed_and_not_the_request_that_failed(reply, blamed):
-    steps = f"0 acquire k; unanswered 0 EVAL; held 0 DEL; {grant(1)}; delivered 0 DEL {reply}; 0 info; {grant(2)}"
-    found = blame(EXCLUSION, steps)
-    assert (culprit.find(found).request.label == "DEL") is blamed
-    assert not (blamed and mistakes.recognize(found))
-
-
-def test_an_acquire_without_a_request_is_blamed_and_not_its_rival():
-    found = blame(EXCLUSION, f"{grant(0)}; 0 release k; > 0 EVAL 1; 0 ok; 0 acquire k lease_ms=9000; 0 ok; {grant(1)}")
-    assert culprit.find(found).call.process == 0

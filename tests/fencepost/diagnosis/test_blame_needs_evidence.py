@@ -8,6 +8,7 @@ import pytest
 
 import checker
 from checker import Options, Promises
+from checker.timeline import Timeline
 from cluster.wire.log import Record
 from fencepost.diagnosis import culprit
 from fencepost.diagnosis.blame import Blame
@@ -84,29 +85,14 @@ def test_a_grant_that_was_still_alive_is_not_called_lost(folder, evidence):
 
 
 @pytest.mark.parametrize(
-    ("faults", "at_fault", "has_cause"),
-    [
-        (fault("kill", "n1 n2 n3", 2, 3), SERVER, False),
-        (fault("clock", "n1", 2, clock="wall", jump=-3600 * S), SERVER, True),
-        (fault("clock", "n1", 2, clock="wall", jump=-2 * S), SERVER, False),
-        (fault("clock", "n2", 2, clock="wall", jump=-3600 * S), SERVER, False),
-        (fault("pause", "n2", 0.1, 0.2), "", False),
-    ],
+    ("faults", "at_fault"), [(fault("kill", "n1 n2 n3", 2, 3), SERVER), (fault("pause", "n2", 0.1, 0.2), "")]
 )
-def test_a_step_that_failed_on_a_stuck_lock_is_named_after_the_lease(folder, faults, at_fault, has_cause):
+def test_a_step_that_failed_on_a_stuck_lock_is_named_after_the_lease(folder, faults, at_fault):
     run = history(leader(0, "n1"), short_grant(1, 1), faults, refusals(2, 10, 16))
     entry, check = described(citing("asserted", run.operations[-1]), run, folder)
-    assert (entry.diagnosis, entry.at_fault, bool(entry.cause)) == ("lease did not end", at_fault, has_cause)
+    assert (entry.diagnosis, entry.at_fault, entry.cause) == ("lease did not end", at_fault, "")
     with pytest.raises(AssertionError):
         check(replace(entry, sentence=entry.sentence.replace("15.0 s", "17.0 s")))
-
-
-@pytest.mark.parametrize(("released_s", "is_blamed"), [(2, True), (6, False)])
-def test_an_early_expiry_after_a_late_release_gets_no_line(released_s, is_blamed):
-    release = call(released_s, 1, "release", "ok")
-    run = history(short_grant(1, 1), release, short_grant(7, 2, 60), refusals(3, 8, 9), short_grant(12, 3))
-    found = culprit.find(Blame(finding_of(run, "mutual-exclusion", PINNED), run, (), 4))
-    assert (found is not None) == is_blamed
 
 
 def test_a_fault_has_its_size(folder):
@@ -165,3 +151,19 @@ def test_a_hung_call_has_its_stack_and_no_line_is_blamed(folder):
 def test_a_write_that_began_during_a_cut_was_not_confirmed_before_it(granted_s, has_cause):
     run = history(grant(granted_s, 1), fault("partition", "n1", 2), grant(5, 2))
     assert bool(diagnosis_of(finding_of(run, "mutual-exclusion", PINNED), run, PINNED).cause) == has_cause
+
+
+@pytest.mark.parametrize(("elected", "is_said"), [([], True), (leader(4, "n2"), False)])
+def test_an_outage_names_the_restart_and_the_unchanged_leader_and_blames_no_client(folder, elected, is_said):
+    loading = call(27, 2, "acquire", "info raised BusyLoadingError")
+    run = history(
+        leader(0, "n1"), grant(1, 1), call(1.5, 1, "release", "ok"), fault("kill", "n1", 2, 3), elected, loading
+    )
+    finding = replace(citing("asserted", run.operations[-1]), faults=tuple(Timeline.of(run.events).faults))
+    entry, _ = described(finding, run, folder)
+    assert ("restart of n1" in entry.when, "leader" in entry.when, "client 1" in entry.sentence) == (
+        True,
+        is_said,
+        False,
+    )
+    assert culprit.find(Blame(finding, run, (), 4)) is None

@@ -12,8 +12,9 @@ import checker
 from checker import Options, Promises
 from cluster.wire.log import Record
 from fencepost.diagnosis import clusters
-from fencepost.report import bug_entry, request_diagram
+from fencepost.report import bug_entry, run_entries
 from fencepost.report.bug_entry import BugEntry
+from fencepost.report.descriptions import Recorded
 from fencepost.report.history_view import HistoryView
 from tests.fencepost.diagnosis.cluster_histories import (
     call,
@@ -50,8 +51,7 @@ def test_the_fault_after_the_grant_is_blamed_and_not_an_earlier_one(leaders, ear
     faults = fault("kill", "n2", 1, earlier_ends_s), fault("kill", "n1 n3", 5.04, 7)
     found = diagnosed(leaders, *faults, grant(5, 3), denied(26, 3), claim="answers", promises=ROAMING)
     assert (found.name, "n2" in found.when, "40 ms" in found.when) == ("lost grant", False, True)
-    assert "majority has stored it on disk" in found.fix
-    assert "applies" in found.fix  # a restarted node may have the grant in its log
+    assert (bool(found.cause), found.fix) == (True, "")  # a restarted node may have the grant in its log
     assert "n3" not in found.summary  # the driver chose its own node
 
 
@@ -69,11 +69,11 @@ def test_a_deposed_leader_that_grants_served_without_a_majority():
     assert (found.name, found.summary.split()[0]) == ("served without a majority", "n1")
 
 
-@pytest.mark.parametrize(("failure", "heading"), [([], "Two holders"), (fault("kill", "n2", 7, 7.5), "Lost grant")])
-def test_a_deposed_leaders_second_grant_shows_no_loss_unless_the_new_leader_failed(failure, heading):
+@pytest.mark.parametrize("failure", [[], fault("kill", "n2", 7, 7.5)])
+def test_a_deposed_leaders_second_grant_shows_no_loss(failure):
     cut = fault("partition", "n1", 1, 8)
     found = diagnosed(leader(0, "n1"), cut, leader(3, "n2"), grant(5, 2), failure, leader(8.05, "n1"), grant(8.1, 1))
-    assert (found.name, found.sentence.partition(":")[0]) == ("lost grant", heading)
+    assert (found.name, found.sentence.partition(":")[0]) == ("lost grant", "Two holders")
 
 
 def test_a_release_can_be_lost_too():
@@ -151,26 +151,6 @@ def test_a_token_that_a_restarted_follower_repeats_is_not_blamed_on_the_leader(r
     assert "n2 granted" not in found.summary
 
 
-def outage(*parts, node):
-    """Return the diagnosis of a violation that ends with a call to `node` that got no answer."""
-    run = history(leader(0, "n1"), grant(1, 1, key="a"), *parts, call(40, node, "acquire", "info timeout"))
-    return clusters.diagnose(citing("available", run.operations[-1]), run, PINNED)
-
-
-def test_outages_are_told_apart_and_get_no_advice():
-    missed = 36, 'nemesis ready {"error": "n2 is not ready", "missing": ["n2"]}'
-    stayed_out = outage(fault("kill", "n2", 5, 6), grant(20, 3, key="b"), missed, node=2)
-    given_up = outage(fault("kill", "n2", 5, 6), grant(20, 3, key="b"), (7, 'nemesis ready {"seconds": 1}'), node=2)
-    leaderless = outage(fault("kill", "n1", 5), node=2)
-    assert [(one.name, one.cause) for one in (stayed_out, given_up, leaderless)] == [
-        ("node did not rejoin", ""),
-        ("clients not served", ""),
-        ("no leader", ""),
-    ]
-    assert outage(fault("kill", "n1", 5), leader(8, "n3"), node=2) is None
-    assert outage(fault("kill", "n2", 5, 6), grant(20, 2, key="b"), node=2) is None
-
-
 def test_diverged_replicas_name_the_faults_since_they_agreed():
     run = history(fault("pause", "n1", 1, 2), grant(3, 1), fault("kill", "n2", 5, 6), grant(9, 3, key="b"))
     data = {"nodes": ["n1", "n2"], "position": 9, "read_s": 9.0, "between": [6, 12]}
@@ -182,7 +162,7 @@ def test_the_diagram_has_no_lane_for_a_bystander():
     run = history(*FAILOVER, grant(1, 2, key="other"), fault("client-pause", "client-2", 6, 7))
     view = HistoryView.of(run.events, Options(promises=PINNED))
     wire = [Record(0, 4_997_000_000, "request", "client-1", "n1", 1, "PUT")]
-    drawn = request_diagram.diagram(finding_of(run, "mutual-exclusion", PINNED), view, wire)
+    drawn = run_entries.entry_of(Recorded(finding_of(run, "mutual-exclusion", PINNED), view, wire)).diagram
     assert drawn.clients == ["client 1", "client 3"]
 
 
@@ -196,7 +176,7 @@ def test_the_steps_name_the_leader_if_the_client_chose_its_own_node(promises, no
 
 def test_an_entry_keeps_its_diagnosis_and_an_earlier_one_still_opens(tmp_path):
     entry = bug_entry.diagnosed(diagnosed(*FAILOVER), BugEntry("mutual-exclusion", "two holders"))
-    assert [label for label, _ in entry.rows() if label] == ["When", "Seen", "Cause", "Fix", "Docs"]
+    assert [label for label, _ in entry.rows() if label] == ["Seen", "When", "Cause", "Fix", "Docs"]
     bug_entry.write(tmp_path, [entry])
     assert bug_entry.read(tmp_path) == [entry]
     earlier = {
@@ -241,11 +221,6 @@ def test_an_endless_lease_is_blamed_on_the_new_leader_only_if_others_ended(other
     run = history(others, *failover, *(call(at_s, 3, "acquire", "fail held") for at_s in (200, 210)))
     found = clusters.diagnose(citing("available", run.operations[-3], run.operations[-1]), run, PINNED)
     assert (found.name, bool(found.cause), bool(found.fix)) == ("lease did not end", others_expire, others_expire)
-
-
-def test_nodes_that_stopped_serving_too_are_not_said_to_have_served():
-    stopped = grant(20, 3, key="b"), call(30, 3, "acquire", "info timeout", key="c")
-    assert outage(fault("kill", "n2", 5, 6), *stopped, node=2) is None
 
 
 def test_a_slow_service_is_not_called_stuck():

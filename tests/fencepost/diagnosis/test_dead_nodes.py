@@ -14,12 +14,13 @@ REFUSED = "info raised ConnectionRefusedError"
     ("then", "mistake"),
     [
         (call(5, 1, "release", REFUSED), "failing open"),
-        (call(5, 1, "release", "ok"), mistakes.UNREPLICATED),
-        (call(5, 1, "release", "info timeout"), mistakes.UNREPLICATED),
-        (call(4, 1, "acquire", "fail held", "other") + call(5, 1, "release", REFUSED), mistakes.UNREPLICATED),
+        (call(5, 1, "release", "ok"), None),
+        (call(5, 1, "release", "info timeout"), None),
+        (call(4, 1, "acquire", "fail held", "other") + call(5, 1, "release", REFUSED), None),
     ],
 )
 def test_a_grant_through_a_dead_node(then, mistake):
     run = history(grant(1, 2), fault("kill", "n1", 2, 9), grant(3, 1), then)
     finding = checker.check(run, ["mutual-exclusion"]).claims["mutual-exclusion"].findings[0]
-    assert mistakes.recognize(Blame(finding, run, (), 4)).name == mistake
+    found = mistakes.recognize(Blame(finding, run, (), 4))
+    assert (found and found.name) == mistake

@@ -9,7 +9,7 @@ from msgspec import structs
 import checker
 from checker import History, Options, Promises
 from fencepost import vocabulary
-from fencepost.diagnosis import culprit, facts, mistakes, observations, source_lines
+from fencepost.diagnosis import culprit, facts, mistakes, source_lines
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.clusters import diagnose, wording
 from fencepost.diagnosis.clusters.cluster import Cluster
@@ -33,22 +33,6 @@ def diagnosed(*parts):
     return diagnosis_of(finding_of(run, EXCLUSION, PINNED), run, PINNED)
 
 
-@pytest.mark.parametrize(
-    ("faults", "connects_to", "is_hinted"),
-    [
-        (fault("partition", "n1", 2, 20), "assigned", True),
-        (fault("partition", "n1", 2, 20), "any", False),
-        (fault("partition", "n1", 2, 8), "assigned", False),
-        (fault("partition", "n3", 2, 20), "assigned", False),
-    ],
-    ids=["cut off", "any node", "healed", "in the majority"],
-)
-def test_a_wrong_check_is_told_to_ask_a_majority_only_if_its_node_had_none(faults, connects_to, is_hinted):
-    run = history(leader(0, "n1"), grant(1, 1), faults, grant(9, 2), call(10, 1, "lost", "fail held"))
-    blame = Blame(citing("told", *run.operations), run, (), 4, promises=Promises(connects_to=connects_to))
-    assert bool(observations.observe(blame).hint) == is_hinted
-
-
 def test_a_long_hold_is_folded_and_keeps_its_renewals():
     refusals = (call(10 + tenth / 10, 2, "acquire", "fail held") for tenth in range(200))
     run = history(grant(1, 1), *refusals, call(15.05, 1, "renew lease_ms=60000", "ok"), grant(40, 3))
@@ -60,7 +44,7 @@ def test_a_long_hold_is_folded_and_keeps_its_renewals():
 
 def test_a_lost_grant_is_named_alike_whether_or_not_a_client_may_have_overwritten_it():
     kept = *FAILOVER[1:4], call(8.5, 3, "acquire", "fail held"), fault("kill", "n2", 10, 11), grant(20, 3)
-    assert diagnosed(*kept).sentence == diagnosed(*FAILOVER[1:]).sentence
+    assert diagnosed(*kept).summary == diagnosed(*FAILOVER[1:]).summary
 
 
 @pytest.mark.parametrize("used", [False, True])
@@ -179,7 +163,7 @@ def test_a_run_is_traced_only_if_a_line_can_be_at_fault(name, useful):
 def test_a_refused_client_is_blamed_for_deleting_what_it_had_not_stored(requests, blamed):
     steps = f"{constructed_runs.grant(0)}; 1 acquire k; {requests}; 1 fail held; {constructed_runs.grant(2)}"
     found = constructed_runs.blame(EXCLUSION, steps)
-    assert bool(mistakes.recognize(found)) == blamed
+    assert bool(culprit.find(found)) == blamed
     assert not blamed or culprit.find(found).request.label == "DEL"
 
 
@@ -209,4 +193,4 @@ def test_a_missing_heartbeat_is_one_bug_and_no_wrong_answer(result_of):
 @pytest.mark.slow
 def test_a_lost_request_that_only_exposed_a_bug_is_not_marked_as_its_culprit(tmp_path):
     entry = bug_entries.entry_of(replayed("redis_py_489", tmp_path).failures[0], tmp_path)
-    assert [row.at_fault for row in entry.diagram.rows if "is lost" in row.text] == [False]
+    assert [row.at_fault for row in entry.diagram.rows if "(lost)" in row.text] == [False]

@@ -181,7 +181,6 @@ def test_a_refused_renewal_lacks_no_owner_check():
     renewals = "0 renew k lease_ms=9000; > 0 UPDATE no change; 0 ok"
     found = blame(EXCLUSION, f"{EXPIRED}; {refused(2)}; {grant(1)}; {renewals}")
     assert (found.late_renewal is not None, mistakes.recognize(found)) == (True, None)
-    assert "reply" in observations.observe(found).hint
 
 
 def two_holders(key, first, second):

@@ -3,8 +3,7 @@
 import pytest
 
 from checker import Promises
-from fencepost.diagnosis import clusters, observations
-from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis import clusters
 from fencepost.diagnosis.clusters import Experiment
 from tests.fencepost.diagnosis.cluster_histories import call, denied, fault, grant, history, leader
 from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing
@@ -94,10 +93,3 @@ def test_a_second_fault_is_a_second_explanation():
 def test_tokens_of_concurrent_acquires_did_not_go_back():
     slow = [(4, "2 acquire k lease_ms=60000"), (6, "2 ok 7")]
     assert diagnosed(fault("pause", "n3", 1), slow, grant(5, 1, 8)).name != "token went back"
-
-
-@pytest.mark.parametrize(("seconds", "blamed"), [(120, True), (5, False), (-120, False)])
-def test_the_clock_of_a_single_server_must_have_used_up_the_lease_too(seconds, blamed):
-    alone = 0.1, 'nemesis phase {"name": "main", "nodes": 1}'
-    run = history(alone, grant(5, 1), jump("n1", seconds, 7), grant(11, 3))
-    assert bool(observations.observe(Blame(citing("mutual-exclusion", *run.operations), run, [], 4)).hint) == blamed

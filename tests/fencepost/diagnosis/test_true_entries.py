@@ -7,14 +7,13 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from checker import Options
-from cluster.wire.log import Record
+from checker import History, Options
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
-from fencepost.report import request_diagram
+from fencepost.report import picture_text
 from fencepost.report.history_view import HistoryView
 from fencepost.runs import runner
-from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
+from tests.fencepost.diagnosis import checked_entries, fact_check, proofs, recorded_clusters
 from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run
 from tests.sampling import first_quick
 
@@ -26,6 +25,7 @@ def test_the_entry_of_a_real_cluster_is_true(name, tmp_path):
     recording, run = recorded_clusters.load(name), raw_run(name)
     entry = recording.entry(tmp_path)
     assert entry.steps
+    proofs.check(entry, History.of(recording.events), Options(promises=recording.promises))
     fact_check.check(msgspec.to_builtins(entry), run)
 
 
@@ -57,6 +57,13 @@ def test_it_notices_any_changed_number_and_a_missing_fault(name, tmp_path):
         fact_check.check(entry | {"steps": steps[-1:], "evidence": entry["evidence"][-1:]}, run)
 
 
+def test_it_notices_a_proof_that_lacks_a_call(tmp_path):
+    recording = recorded_clusters.load("quorum-b4")
+    entry, history = recording.entry(tmp_path), History.of(recording.events)
+    with pytest.raises(AssertionError, match="do not prove"):
+        proofs.check(replace(entry, cited=entry.wrong), history, Options(promises=recording.promises))
+
+
 def changes(text, run):
     """Yield a text with each of its numbers changed, with its nodes rotated, and with a further statement."""
     for number in re.finditer(r"(?<![\w.])\d+(?=[ .,:']|$)", text):
@@ -77,12 +84,11 @@ def test_it_notices_a_changed_number_or_node_and_an_unknown_statement_in_prose(n
                 fact_check.check({row: changed}, run)
 
 
-def test_it_notices_a_row_of_a_diagram_in_another_lane_or_at_another_time():
+def test_it_notices_a_row_of_a_diagram_in_another_lane_or_at_another_time(tmp_path):
     name = "ra-lost-renewal"
     recording, run = recorded_clusters.load(name), raw_run(name)
     view = HistoryView.of(recording.events, Options(promises=recording.promises))
-    wire = [Record(0, 10**12, "request", "client-0", "lock1", 1, "after the violation")]
-    diagram = msgspec.to_builtins(request_diagram.diagram(recording.violation()[0], view, wire))
+    diagram = msgspec.to_builtins(picture_text.diagram(recording.entry(tmp_path), view))
     for row in (row for row in diagram["rows"] if not row["general"]):
         for change in ({"lane": 1 - row["lane"]}, {"time": row["time"] + 10**6}):
             with pytest.raises(AssertionError):

@@ -118,6 +118,11 @@ def test_a_correct_lock_that_blocks_and_has_one_lease_per_client_is_fine(
     assert blocks is not can_try
 
 
+def test_a_lock_that_always_grants_fails_only_the_plain_check(checked):
+    answers, _ = checked("ends", -1, math.inf)
+    assert [one.tried for one in answers if one.mark is CheckStatus.WRONG] == ["a second client that does not wait"]
+
+
 def test_a_blocking_lock_that_never_expires_contradicts_its_promise(unreleased):
     answer = unreleased("ends", math.inf, math.inf, ["timely"], waits=lambda _: True)
     assert (answer.mark, answer.promise) == (CheckStatus.WRONG, "lease")

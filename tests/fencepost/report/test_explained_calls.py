@@ -8,10 +8,10 @@ import pytest
 import checker
 from checker import Options, Promises
 from checker.history import NEMESIS
+from checker.operations import readable_operations
 from cluster.wire.log import Record
 from fencepost import report
 from fencepost.report import operation_diagram
-from fencepost.report.call_pairing import pair
 from tests.checker import generate
 from tests.fencepost.report.renewing import S, Script, explained, two_holders
 from tests.sampling import first_quick
@@ -19,7 +19,7 @@ from tests.sampling import first_quick
 
 def steps_alone(events, told):
     """Return the history of the faults and of the calls that have a numbered step."""
-    calls = [call for call in pair(events) if call.invoke.index in told.cited]
+    calls = [call for call in readable_operations(events) if call.invoke.index in told.cited]
     numbered = {bar.step for row in told.rows if row.name.startswith("client") for bar in row.bars}
     assert None not in numbered
     assert len(numbered) == len(calls)

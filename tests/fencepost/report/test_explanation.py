@@ -9,9 +9,9 @@ import re
 import pytest
 
 import checker
+from checker.operations import readable_operations
 from checker.promises import Promises
 from fencepost.report import RunInfo, explanation, operation_diagram, render
-from fencepost.report.call_pairing import pair
 from fencepost.report.phrases import format_seconds
 from tests.fencepost.pages import Page
 from tests.fencepost.report import wording
@@ -279,4 +279,7 @@ def test_a_notice_of_loss_does_not_end_the_call_that_it_interrupts():
     script.at(1, 0, "invoke", "acquire", {"lease_ms": 1000}, key="a")
     script.at(2, 0, "info", "lost", key="b")
     script.at(3, 0, "ok", "acquire", {"token": 1}, key="a")
-    assert [(call.invoke.f, call.ending.name) for call in pair(script.events())] == [("acquire", "OK"), ("lost", "OK")]
+    assert [(call.invoke.f, call.outcome) for call in readable_operations(script.events())] == [
+        ("acquire", "ok"),
+        ("lost", "ok"),
+    ]

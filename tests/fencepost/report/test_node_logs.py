@@ -39,9 +39,9 @@ PYTHON = [
 JAVA = ["{}", "\tat java.base/sun.nio.ch.Net.poll(Native Method)", "\t... 3 more"]
 
 
-def shown(folder, suspect=None):
+def shown(folder, **others):
     """Return the lines of a violation at 15 s, whose lock was last right at 10 s."""
-    return node_logs.new_lines(folder, 10 * S, 15 * S, suspect)
+    return node_logs.new_lines(folder, 10 * S, 15 * S, **others)
 
 
 def texts(folder):
@@ -109,8 +109,26 @@ def test_only_new_kinds_up_to_the_violation_are_shown_once_and_the_latest_first(
     logged(run, "b", [(12, "too early"), (14, "fsync took 2 s")])
     assert [(line.entry.text, line.entry.count, line.others) for line in shown(run)] == [
         ("leads in term 6", 1, ()),
+        ("too early", 1, ()),
         ("fsync took 11 s", 4, ("b",)),
     ]
+
+
+@pytest.mark.parametrize(("restarts", "sources"), [([], []), ([("a", 11 * S)], ["a"])])
+def test_a_line_is_new_again_for_a_restarted_process(run, restarts, sources):
+    for node in "ab":
+        logged(run, node, [(1, "permission updated"), (12, "permission updated")])
+    assert [line.source for line in shown(run, restarts=restarts)] == sources
+
+
+def test_a_server_s_line_comes_before_a_client_s_errors_and_a_bystander_s_not_at_all(run):
+    logged(run, "a", [(11, "lease revoked"), (15.01, "after the violation")])
+    logged(run, "b", [(12, "ERROR unrelated")])
+    run.timed_client_log("client-0").parent.mkdir()
+    run.timed_client_log("client-0").write_text(
+        "".join(f"   14.000 ERROR no {word}\n" for word in ("route", "quorum", "reply"))
+    )
+    assert [line.source for line in shown(run, bystanders={"b"})] == ["a", *["client-0"] * 3]
 
 
 def test_random_words_are_parameters_but_states_and_errors_are_not(run):
@@ -127,7 +145,7 @@ def test_many_later_kinds_and_connection_errors_hide_no_warning(run, warning):
     words = ["".join(pair) for pair in product("ghijklm", repeat=2)]
     noise = [(12, text) for word in words for text in (f"start {word}", f"ERROR {word}: connection refused")]
     logged(run, "a", [(11, warning), *noise])
-    assert (texts(run)[-1], len(texts(run))) == (warning, node_logs.LINES_MAX)
+    assert (texts(run)[0], len(texts(run))) == (warning, node_logs.LINES_MAX)
 
 
 def test_an_older_warning_is_shown_only_if_it_recurs(run):
@@ -164,7 +182,7 @@ def test_a_client_s_lines_and_uncaught_exceptions_are_shown_from_its_start(run):
     ]
 
 
-def test_a_summary_has_the_worst_line_and_the_latest_warnings(run):
+def test_a_summary_has_the_latest_warnings(run):
     texts = ["E | no peer", "E | no member", "E | no stream", "W | bad token", "W | not revoked", "E | i/o timeout"]
     logged(run, "a", [(3.1 + place / 10, text) for place, text in enumerate([*texts, "I | compacted"])])
     bug_report.write(run, *events_and_results(run)[::-1])

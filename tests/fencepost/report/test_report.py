@@ -9,9 +9,9 @@ import pytest
 import checker
 from checker import History, Options, run_warnings
 from checker.history import Event
+from checker.operations import readable_operations
 from checker.timeline import Timeline
 from fencepost.report import RunInfo, render
-from fencepost.report.call_pairing import pair
 from fencepost.report.clocks import SAMPLES_MAX, offsets
 from fencepost.report.history_view import HistoryView
 from fencepost.report.plot_data import POINTS_MAX, faults, points, rates
@@ -36,7 +36,7 @@ def test_a_page_shows_the_verdict_the_claims_and_what_the_plots_need() -> None:
     assert set(page.data["points"]["names"]["key"]) == {"a", "b", "c"}
     assert [fault["kind"] for fault in page.data["faults"]] == [fault[0] for fault in FAULTS]
     assert [leader["term"] for leader in page.data["leaders"]] == [1, 2, 3, 5]
-    assert page.data["calls"] == len(pair(events))
+    assert page.data["calls"] == len(readable_operations(events))
 
 
 def test_a_page_asks_nothing_of_a_network() -> None:
@@ -73,7 +73,7 @@ def test_a_page_tells_its_violation_once_and_has_one_picture() -> None:
     text = page_of(chaos(violate=True, operations=2_000))
     page = Page(text)
     assert (text.count('<svg class="lanes"'), page.tags.count("h1"), len(page.data["wrong"])) == (1, 1, 1)
-    assert text.count('class="step wrong"') == 1
+    assert (text.count('class="step proof wrong"'), text.count('class="step proof"')) == (1, 1)
     calm = page_of(chaos(operations=2_000))
     assert (Page(calm).data["wrong"], '<svg class="lanes"' in calm) == ([], False)
 
@@ -122,7 +122,7 @@ def test_a_damaged_history_makes_a_page() -> None:
 @pytest.mark.slow
 def test_a_huge_history_is_thinned_out_and_says_so() -> None:
     events = chaos(operations=POINTS_MAX * 3 // 2, seconds=600, keys=tuple(f"k{number}" for number in range(60)))
-    calls = pair(events)
+    calls = readable_operations(events)
     assert len(calls) > POINTS_MAX
     results = {"verdict": "valid", "claims": {}, "operations": {"ok": 1}, "coverage": {}}
     text = render(events, results, RunInfo())
@@ -138,7 +138,7 @@ def test_a_huge_history_is_thinned_out_and_says_so() -> None:
 
 def test_points_can_be_put_together_again() -> None:
     view = HistoryView.of(chaos(operations=200), Options())
-    calls, columns = view.calls, points(view).columns
+    calls, columns = view.operations, points(view).columns
     time = index = 0
     for call, step, stride, latency in zip(calls, columns["time"], columns["index"], columns["latency"], strict=True):
         time, index = time + step, index + stride
@@ -148,7 +148,7 @@ def test_points_can_be_put_together_again() -> None:
 
 
 def test_rates_count_every_completion_once() -> None:
-    calls = pair(chaos(operations=500))
+    calls = readable_operations(chaos(operations=500))
     end = max(call.completion.time for call in calls if call.completion)
     result = rates(calls, end)
     assert sum(sum(result[name]) for name in ("ok", "fail", "info")) == len(calls)

@@ -73,4 +73,4 @@ def test_a_filed_outage_names_the_fault_that_it_followed(tmp_path, kill_s, is_na
     for second in range(10, 70):
         story.call(second * 1000, 5, 1, "acquire", ASKED, "fail", key="free")
     (finding,) = night(tmp_path, story.run(tmp_path, claims=("available",)))[1].new
-    assert ("kill of n1" in finding.shown.when, "pause" in finding.shown.when) == (is_named, not is_named)
+    assert ("kill" in finding.shown.when, "pause" in finding.shown.when) == (is_named, not is_named)

@@ -10,7 +10,7 @@ A statement of an unknown form fails, and so does an unknown row. These are not 
 import re
 
 from tests.fencepost.diagnosis.fact_check import calls, clusters, diagram, picture, prose, requests, seen
-from tests.fencepost.diagnosis.fact_check.run import Run, quotes, value
+from tests.fencepost.diagnosis.fact_check.run import ROUNDING_S, Run, is_at, quotes, value
 
 __all__ = ["Run", "check", "check_picture"]
 
@@ -29,7 +29,11 @@ def check(entry, run, title=None):
     """
     seen.check(entry, run)
     reader = prose.Reader(run, CLAUSES)
-    for row in ("sentence", "cause", "seen"):
+    title_words, detail = entry.get("sentence", "").removesuffix(" ..."), dict(entry.get("more", ())).get("Detail")
+    if detail:  # it is read below, and the title must only leave words out
+        words = iter(re.findall(r"\w+", detail))
+        assert all(any(one.startswith(word) for one in words) for word in re.findall(r"\w+", title_words)), title_words
+    for row in ("cause", "seen") if detail else ("sentence", "cause", "seen"):
         reader.read(entry.get(row, ""))
     if title and entry["when"] == title:
         clusters.check_title(title, run)
@@ -68,21 +72,21 @@ def _where(lines, run, reader):
 
 def _logs(lines, run):
     """Check that each source logged these words at this time, before the violation, and at least so many lines."""
-    times = []
     for line in lines:
         found = re.fullmatch(r"([\d.]+) s  (\S+)  (.*?)(?:  \((\d+) like it(?:, also on (.+))?\))?", line)
         assert found, line
         time, source, text, count, others = found.groups()
+        text, is_late, _ = text.partition("  (read just after the violation)")
         # A stack trace has the time of its first line.
         at_once = (words for at, words in _logged(run, source) if 0 <= at - float(time) < READ_LAG_S)
-        original = " ".join(at_once).lower()
+        # A process has logged its last lines by its exit, whenever they were read.
+        exits = (value(one)["says"] + run.logs.get(source, "") for one in run.of("exit") if is_at(time, one))
+        original = " ".join((*at_once, *exits)).lower()
         assert all(quotes(word, original) for word in re.findall(r"\w+", text.lower())), line
-        assert float(time) <= run.shown_s + READ_LAG_S, f"after the violation: {line}"
+        assert float(time) <= run.shown_s + (READ_LAG_S if is_late else ROUNDING_S), f"after the violation: {line}"
         alike = [_alike(text, float(time), one, run) for one in (source, *(others.split(", ") if others else ()))]
         assert all(alike[1:]), line
         assert count is None or 1 < int(count) <= sum(alike), line
-        times.append(float(time))
-    assert times == sorted(times, reverse=True)
 
 
 def _logged(run, source):

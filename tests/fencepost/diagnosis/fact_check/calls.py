@@ -14,7 +14,7 @@ _KINDS = (
     "two holders|too many holders|writer not alone|stale token|stuck lock|no recovery|late recovery|timeout not kept"
     "|unexpected exception|unnoticed loss|wrong answer|crashed process|lost (?:grant|release|renewal|lock)"
     "|lease did not end|lease ended early|partial outage|replicas diverged|served without a majority|token went back"
-    "|no leader|node did not rejoin|clients not served|stalled service|unexpected result|success without a majority"
+    "|not linearizable|stale read|node did not rejoin|stalled service|unexpected result|success without a majority"
     "|nodes disagree|waiter overtaken|logged error"
 )
 
@@ -151,13 +151,13 @@ def _of_process(run, client, what, labels=None):
     return any(all(run.sent(client, seconds(one), name=name) for name in names) for one in own)
 
 
-def _is_between_grants(run, call):
+def is_between_grants(run, call):
     grants = run.grants(among=run.cited)
     return min(map(run.start_s, grants)) <= run.end_s(call) and run.start_s(call) <= max(map(run.end_s, grants))
 
 
 def _followed(run, *name):
-    return [call for call in _named(run, *name) if _is_between_grants(run, call)]
+    return [call for call in _named(run, *name) if is_between_grants(run, call)]
 
 
 def _succeeded_late(run, client, noun, late):
@@ -167,11 +167,6 @@ def _succeeded_late(run, client, noun, late):
         return lasts(late, run.start_s(call) - run.end_s(last) - run.lease_s(last))
 
     return any(run.is_ok(call) and is_late(call) for call in run.made(noun, client))
-
-
-def _raced(run, client, other):
-    pairs = ((one, two) for one in run.grants(client, run.cited) for two in run.grants(other, run.cited) if one != two)
-    return any(max(map(run.start_s, pair)) <= min(map(run.end_s, pair)) for pair in pairs)
 
 
 def _was_woken(run, call, client):
@@ -200,9 +195,27 @@ def _overtaken(run, later):
     return any(lasts(later, run.start_s(other) - run.start_s(one)) for one, other in pairs)
 
 
-def _crashed(run, time, text):
-    exits = (value(one)["says"] for one in run.of("exit") if not time or lasts(time, seconds(one)))
-    return any(quotes(text.replace("; it last logged:", "..."), says) for says in exits)
+def _crashed(run, name, text):
+    exits = (one["says"] for one in map(value, run.of("exit")) if name in (one.get("node"), one.get("client")))
+    return any(all(quotes(part, says + run.logs.get(name, "")) for part in text.split(": ")) for says in exits)
+
+
+def _crossed(run, rival, holder):
+    renewals = (one for grant in _grants_of(run, holder) for one in run.uses(grant, "renew") if run.is_ok(one))
+    return any(
+        run.start_s(one) < run.end_s(grant) < run.end_s(one) for one in renewals for grant in _grants_of(run, rival)
+    )
+
+
+def _stale_read(run, node):
+    read = max(run.cited, key=run.end_s)
+    tokens = (run.token(call) or run.asked(call, "token") or 0 for call in run.cited if run.last(call)["index"] < read)
+    return run.node(read) == node and max(tokens) > run.token(read)
+
+
+def _was_settled(run, client, noun, token):
+    endings = (run.settled[call] for call in run.made(noun, client) if run.last(call)["type"] in ("info", "invoke"))
+    return any(ending == ("ok", int(token)) if token else ending[0] == "fail" for ending in endings)
 
 
 def _step(run, name):
@@ -233,10 +246,11 @@ def _outlived(run, client, lease, length):
 
 
 def _ended_with(run, client, noun, result):
-    if run.last(run.cited[-1])["type"] == "info":
-        return [call for call in run.made(noun, client, run.cited[-1:]) if _raised(run, call, result)]
+    last = max(run.cited, key=lambda call: (run.last(call)["time"], call))
+    if run.last(last)["type"] == "info":
+        return [call for call in run.made(noun, client, [last]) if _raised(run, call, result)]
     kind, error = next(ending for start, ending in RESULTS.items() if re.match(start, result))
-    calls = (call for call in run.made(noun, client, run.cited[-1:]) if re.fullmatch(kind, run.last(call)["type"]))
+    calls = (call for call in run.made(noun, client, [last]) if re.fullmatch(kind, run.last(call)["type"]))
     return [call for call in calls if error is None or re.fullmatch(error, run.error(call))]
 
 
@@ -245,6 +259,11 @@ CLAUSES = {
     r"key '(\S+)'": lambda run, key: key == run.key,
     r"(\d+) holders": lambda run, permits: int(permits) == run.promises["permits"],
     # Holders
+    f"({_CALLER}) acquired {{lock}} again while it still held it(?:, with (.+?) of its lease left)?": (
+        lambda run, client, left: _overlap(run, client, client, left)
+    ),
+    f"({_CALLER}) acquired {{lock}} while ({_CALLER}) renewed it, and both succeeded": _crossed,
+    "{node} reported an old holder of {lock}": _stale_read,
     f"({_CALLER}) acquired {{lock}} while (.+?) held it(?:, with (.+?) of its lease left)?": _overlap,
     r"{client} acquired {lock} with the stale token (\d+), after (?:{client} had held it with )?token (\d+)"
     r"(?: had been issued)?": _stale_token,
@@ -279,15 +298,13 @@ CLAUSES = {
     ),
     "a second release of the same lock: frees the lock of the client that now holds it:"
     " TWO CLIENTS HOLD IT": lambda run: losses(run) and any(run.uses(grant, "release")[1:] for grant in run.grants()),
-    "whose lease (?:ended early|began before the wait)": that(_ended_early),
-    r"the acquires of clients (\d+) and (\d+) ran at the same time, and both succeeded": _raced,
-    "the overlapping grant followed {client}'s {call}( of another lock)?": _followed,
+    "whose lease began before the wait": that(_ended_early),
     "the overlapping grant followed a release by another thread or child of {client}": lambda run, client: _followed(
         run, client, "release"
     ),
     r"(?:the overlapping grant followed )?{client}'s (exit|release in a forked child)(?: \((.+)\))?": _of_process,
     "earlier, {client}'s {call} had succeeded {time} after its lease ended": _succeeded_late,
-    "after which another client got the lock": that(_is_between_grants),
+    "after which another client got the lock": that(is_between_grants),
     "a waiter was overtaken by one that asked {time} later": _overtaken,
     # Outages
     "no client held the lock": _is_free,
@@ -309,16 +326,11 @@ CLAUSES = {
     "no acquire succeeded after {client}'s {call} was cancelled": lambda run, *name: any(
         _is_last_word(run, call) for call in _was_cancelled(run, *name)
     ),
-    "which left the lock held|whose grant did not end|which set its expiry": that(_is_last_word),
-    "a client ended by itself at {time}: (.+)": _crashed,
-    "node {node} (?:exited by itself|did not stay up)": lambda run, node: any(
-        value(one).get("node") == node for one in run.of("exit")
-    ),
-    r"after the ([a-z-]+) at {time}": lambda run, kind, time: any(
-        fault["f"] == kind and lasts(time, seconds(fault)) for fault in run.earlier_faults
-    ),
-    r"()(\S+ exited with .+)": _crashed,
+    "which left the lock held": that(_is_last_word),
+    r"(\S+) crashed(?: after logging)?: (.+)": _crashed,
+    r"(\S+) ((?:exited with|was killed by) .+)": _crashed,
     # One call
+    r"the nodes' log shows that {client}'s {call} (?:had no effect|took effect, with token (\d+))": _was_settled,
     "(?:answered |did the last I/O of |was the last line of )?{client}'s {call}( of another lock)?": _named,
     "did the last I/O of {client}'s (release in a forked child)": _of_process,
     "was cancelled in {client}'s {call}": _was_cancelled,
@@ -328,10 +340,7 @@ CLAUSES = {
     "an acquire with a time limit of {time}": that(lambda run, call, limit: lasts(limit, _wait_s(run, call))),
     "an acquire without a time limit": that(lambda run, call: _wait_s(run, call) < 0),
     r"(?:the step (\S+)|step \d+) expects [\w-]+(?: within \S+s)?": _step,
-    '{client}\'s {call} ended with "(.+?)"(?=, after the lock|$)': _ended_with,
-    "after the lock had been granted to {client}": that(
-        lambda run, call, other: any(run.last(grant)["index"] < call for grant in run.grants(other))
-    ),
+    '{client}\'s {call} ended with "(.+?)"(?=; |$)': _ended_with,
     "(?:that )?took {time}": that(lambda run, call, length: lasts(length, run.took_s(call))),
     "raised after {time}$": that(
         lambda run, call, length: _raised(run, call, "raised") and lasts(length, run.took_s(call))

@@ -215,20 +215,8 @@ def _another_lease_ended(run):
 
 
 def _only_clocks(run):
-    if run.error(run.cited[-1]) == "held":  # a lease that did not end
-        faults = [fault for fault in run.earlier_faults if fault["f"] != "client-kill"]
-        return [(fault["f"], run.detail(fault).get("jump", 0) < 0) for fault in faults] == [("clock", True)]
     during = (run.active(run.end_s(grant), run.end_s(answer)) for grant, answer in losses(run))
     return any({fault["f"] for fault in faults} - {"client-kill"} == {"clock"} for faults in during)
-
-
-def _no_successor(run, node, length):
-    for fault in (one for one in run.earlier_faults if _led(run, node, one)):
-        for end in (one for one in run.events if lasts(length, seconds(one) - seconds(fault))):
-            granted = run.calls("acquire", "ok", run.stage(fault, "injected")["index"], end["index"])
-            if not granted and not run.leaders(seconds(fault), seconds(end)):
-                return True
-    return False
 
 
 def _unserved(run, step, node, length):
@@ -248,21 +236,15 @@ def _resumed(run, client, length):
     return any(_healed_before(run, length, run.end_s(call)) for call in first)
 
 
-def _stayed_out(run, node, length, others=""):
-    for healed in _healed_before(run, length, run.shown_s):
-        serving = set(map(run.node, run.calls("acquire", "ok", healed, run.shown)))
-        asked = {run.node(call) for call in run.ends if call > healed and run.events[call]["f"] == "acquire"}
-        if node in asked - serving and run.nodes_in(others) <= serving:
-            return True
-    return False
-
-
 def _is_verdict(run, text):
     return quotes(text[1:], run.verdicts)
 
 
 CLAUSES = {
     # Faults
+    r"(?:under load, )?(?:after the )?([a-z-]+) and restart of {nodes}": lambda run, kind, nodes: [
+        fault for fault in _hit(run, nodes, kind) if run.stage(fault, "heal")["index"] < run.shown
+    ],
     r"(?:under load, )?(?:after the )?([a-z-]+) of {nodes}": lambda run, kind, nodes: _hit(run, nodes, kind),
     f"(?:links of )?{{nodes}} (?:was|were) ({'|'.join(_KINDS)})": _hit,
     "{nodes} (?:was|were) hit by the fault ([a-z-]+)": _hit,
@@ -303,13 +285,14 @@ CLAUSES = {
     "{node} took over( after its restart)?": _took_over,
     "the new leader answered without (?:it|a write that the old one had confirmed)": _leader_changed,
     "leases ended under the leader that had granted them, but this one passed to a new leader": _another_lease_ended,
-    "no node took over from {node} within {time}, so no lock was granted": _no_successor,
+    "no leader other than {node} was seen": lambda run, node: any(
+        _led(run, node, fault) and set(run.leaders(seconds(fault), run.shown_s)) <= {node} for fault in run.subject
+    ),
+    r"(for \S+ s no client was served, although .+)": _is_verdict,
     "{node} did not stay up after its restart": lambda run, node: any(
         re.search(rf"{node} (is dead|exited|was)", str(value(one))) for one in (*run.of("ready"), *run.of("exit"))
     ),
     r"in the step (\S+), a client of {node} got no lock for {time}": _unserved,
-    "(?:the clients of )?{node} (?:served no client|got no lock) for {time} after its fault, while {nodes} granted"
-    " locks": _stayed_out,
     "after a fault had ended": lambda run: any(fault["index"] < run.cited[-1] for fault in run.earlier_faults),
     "(no fault explains that)": _is_verdict,
     "a majority was up, and the lock promises to survive the fault of {nodes}": lambda run, nodes: (
@@ -364,7 +347,7 @@ CLAUSES = {
     "{nodes} refused the lock until its holder released it": _others_refused,
     # Only a whole checker, or `lockd`'s own log, can bear these out. They must be the checker's verdict.
     r"((?:entry \d+|broken invariant): .+)": _is_verdict,
-    r"(?:what clients saw of|a client lost|no client holds)? ?lock (\w+)(?: fits no order of events|"
-    " while its lease was running|, but none can acquire it|"
-    " stayed held long after its lease)": lambda run, key: f"'{key}'" in run.verdicts,
+    r"((?:key '\w+'|all keys together)[:,] .+)": _is_verdict,
+    r"lock (\w+): (.+)": lambda run, key, text: f"key '{key}': {text}" in run.verdicts,
+    r"no client holds lock (\w+), but none can acquire it": lambda run, key: f"'{key}'" in run.verdicts,
 }

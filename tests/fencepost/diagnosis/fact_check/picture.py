@@ -1,5 +1,6 @@
 """Checks that each mark of a bug's picture is an event of its lane and time, and that only the violation is red."""
 
+import math
 import re
 
 from tests.fencepost.diagnosis.fact_check.run import (
@@ -31,6 +32,8 @@ def check(picture, entry, run):
         except AssertionError as problem:
             raise AssertionError(f"false mark: {mark}") from problem
     _numbers(marks, entry)
+    proof = {*entry["cited"], *entry["wrong"]}
+    assert all(mark["proof"] == (mark["index"] in proof) for mark in marks if mark["kind"] == "call"), "not the proof"
     _red([mark for mark in marks if mark["wrong"]], run)
 
 
@@ -130,7 +133,7 @@ def _message(mark, start_s, end_s, run, lanes):
     message = run.wire[mark["index"]]
     assert (message["kind"], message["node"], seconds(message)) == (mark["kind"], mark["lane"], start_s)
     assert _is_lane_of(message["client"].removeprefix("client-"), mark["peer"], lanes)
-    assert end_s == seconds(run.sequel(message, "delivered") or message)
+    assert end_s == (start_s if run.arrival_s(message) == math.inf else run.arrival_s(message))
     assert mark["kind"] == "reply" or mark["text"].split()[0] == label(message).split()[0]
     exchange = (message, run.sequel(message, "reply"))
     fates = (run.sequel(one, fate) for one in exchange for fate in ("held", "dropped", "rejected", "truncated"))

@@ -4,7 +4,7 @@ import math
 import re
 from itertools import pairwise
 
-from tests.fencepost.diagnosis.fact_check.calls import changed_hands
+from tests.fencepost.diagnosis.fact_check.calls import changed_hands, is_between_grants
 from tests.fencepost.diagnosis.fact_check.prose import that
 from tests.fencepost.diagnosis.fact_check.run import label, lasts, seconds
 
@@ -50,8 +50,8 @@ def _in_order(run, call, first, second):
     return [(one, two) for one, two in pairs if one["index"] < two["index"]]
 
 
-def _interleaved(run, client, check, act, noun):
-    pairs = (pair for call in run.made(noun) for pair in _in_order(run, call, check, act))
+def _interleaved(run, client, check, act, sender, noun):
+    pairs = (pair for call in run.made(noun, sender) for pair in _in_order(run, call, check, act))
     spans = [(run.arrival_s(one), run.arrival_s(two)) for one, two in pairs]
     return any(start <= run.start_s(one) <= run.end_s(one) <= end for one in run.grants(client) for start, end in spans)
 
@@ -158,9 +158,10 @@ CLAUSES = {
     ],
     "went on after {request} was refused": that(_was_refused),
     r"went on after (\w+) returned False": lambda run, name: any(stack[0][2] == name for *_, stack in run.traces),
-    "removed the file that {client}'s acquire had opened": lambda run, client: (
-        run.grants(client, run.cited) and _removers(run) - {f"client-{client}"}
+    "removed another client's lock file": lambda run: any(
+        _removers(run) - {f"client-{run.client(grant)}"} for grant in run.grants(among=run.cited)
     ),
+    "which succeeded while another acquire held the lock": that(is_between_grants),
     # The requests of one call
     "sent no request|without sending a request": that(lambda run, call: run.wire and not run.during(call)),
     "changed nothing": that(lambda run, call: all(run.reply(one) in _REFUSALS for one in run.during(call))),
@@ -209,10 +210,7 @@ CLAUSES = {
     ),
     # The requests of several calls
     "{request} from {client} (?:reached the server|succeeded) while {client} held the lock": _intruded,
-    "{client} acquired the lock between {request} and {request} of one {call}": _interleaved,
-    "{client} sent no request after it acquired the lock": lambda run, client: any(
-        not run.sent(client, run.end_s(grant), run.shown_s) for grant in run.grants(client, run.cited)
-    ),
+    "{client} acquired the lock between {request} and {request} of {client}'s {call}": _interleaved,
     "{client} sent no request for {time}, although its session lasts {time}": _was_silent,
     "{client} trusted its lease of {time}, although the server had confirmed no request of the last {time}": _trusted,
     r"after {request} failed in the background, the holder sent no request for (\S+) s": _stopped_renewing,

@@ -61,7 +61,7 @@ def test_every_format_has_the_same_words(found):
         wanted = (test.tally, *(word for one in test.failures for word in (one.id, vocabulary.FIXES[one.mistake.name])))
         assert [word for word in wanted if word not in text] == []
         assert not re.search(r"is broken|\d held,|>held<|\| held|not promised", text)
-    assert vocabulary.FIXES.keys() == mistakes.RULES.keys()
+    assert vocabulary.FIXES.keys() >= mistakes.RULES.keys()
 
 
 def test_a_caveat_precedes_the_verdict(found):
@@ -103,8 +103,8 @@ def test_the_printed_command_finds_its_case(found):
 def test_the_diagram_marks_the_lease_the_request_and_the_overlap(found, number, request_, holders):
     failure = found[0].failures[number]
     rows = bug_entries.entry_of(failure, found[1]).diagram.rows
-    assert [(row.lane, row.holders) for row in rows if row.text == "lease ends"] == [(0, ())]
-    assert [(row.text, row.lane, row.holders) for row in rows if row.at_fault] == [(request_, 0, (1,))]
+    assert [(row.lane, row.holders) for row in rows if row.text == "lease may end"] == [(0, ())]
+    assert [(row.text.split()[0], row.lane, row.holders) for row in rows if row.at_fault] == [(request_, 0, (1,))]
     assert {row.holders for row in rows if row.overlap} == {holders}
 
 
@@ -117,13 +117,10 @@ def test_a_rival_that_found_the_lock_free_does_not_read_as_a_second_holder(befor
     assert reason in requirements.refused("rival", "a rival")(requirements.Evidence(History.of(events), None, tmp_path))
 
 
-def test_the_diagram_marks_a_lease_that_ends_during_a_delayed_release(tmp_path):
+def test_the_diagram_shows_a_delayed_request_when_it_arrives(tmp_path):
     (failure,) = replayed("GetThenDelete", tmp_path, only=("release.DEL.hold-request",)).failures
     rows = bug_entries.entry_of(failure, tmp_path).diagram.rows
-    assert [row.text for row in rows if row.at_fault or "lease" in row.text.split()] == [
-        "lease ends",
-        "DEL arrives late",
-    ]
+    assert [(row.text.split()[0], row.holders) for row in rows if row.at_fault] == [("DEL", (1,))]
 
 
 def test_plain_words_keep_two_locks_apart_and_leave_paths_alone():

@@ -1,0 +1,54 @@
+"""Checks that the calls which a safety entry marks are enough for the checker to report its violation again."""
+
+from dataclasses import replace
+
+from msgspec import structs
+
+import checker
+from checker.claims import replica_digests
+from checker.lock.grant_intervals import calls_by_grant
+from checker.unknown_outcomes import settle
+from fencepost.report.bug_entry import PROOF
+from fencepost.runs.results import judging
+
+
+def marked(entry):
+    """Return the events behind the lines that a reader sees marked in a summary."""
+    brief = entry.brief
+    lines = zip(brief.marked_steps, brief.evidence, strict=True)
+    return {index for line, evidence in lines if line.startswith(PROOF) for index in evidence.events}
+
+
+def settled(history, options):
+    """Return the history with the outcomes that `lockd`'s own log gives to calls without an answer."""
+    return settle(history, options.evidence).history if options.settle and options.evidence else history
+
+
+def check(entry, history, options, wire=()):
+    """Raise AssertionError unless the marked calls violate the claim, with and without their grants' other calls.
+
+    Any two grants overlap if the release between them is left out, so the first alone would prove little.
+    """
+    if not entry.safety or entry.claim == replica_digests.CLAIM:  # that compares the nodes' states, and no calls
+        return
+    proof, rules = marked(entry), judging.Rules((entry.claim,), replace(options, evidence=None, coverage={}))
+    uses = (calls_by_grant(calls, ("release", "renew")) for calls in history.by_key.values())
+    own = {call.index for of_key in uses for grant in proof for call in of_key.get(grant, ())}
+    for calls in (proof, proof | own):
+        findings = judging.judge(_only(calls, history, options), rules, wire, parts=False).claims[entry.claim].findings
+        again = (finding for finding in findings if finding.verdict is checker.Verdict.INVALID)
+        cited = {call.index for finding in again for call in finding.operations}
+        assert cited.intersection(entry.cited), f"the calls {sorted(calls)} do not prove: {entry.sentence}"
+
+
+def _only(calls, history, options):
+    """Return the history with all faults and these calls. Other calls become notes, so that positions stay."""
+    events = list(history.events)
+    for seen, call in zip(history.operations, settled(history, options).operations, strict=True):
+        if call.index not in calls:
+            for event in filter(None, (seen.invoke, seen.completion)):
+                events[event.index] = checker.Event(event.index, event.time, "nemesis", "info", "omitted")
+        elif call.outcome != seen.outcome and seen.completion is not None:
+            result = {"value": {"token": call.token}, "error": None} if call.outcome == "ok" else {"error": "no-leader"}
+            events[seen.completion.index] = structs.replace(seen.completion, type=call.outcome, **result)
+    return checker.History.of(events)

@@ -1,0 +1,81 @@
+"""A request is blamed for what its reply shows, in the order in which the server answered."""
+
+import pytest
+
+from checker import Options
+from fencepost.diagnosis import culprit, mistakes
+from fencepost.report.descriptions import Conclusions, Recorded, describe
+from fencepost.report.history_view import HistoryView
+from tests.fencepost.diagnosis import proofs
+from tests.fencepost.diagnosis.cluster_histories import fault, history, leader
+from tests.fencepost.diagnosis.cluster_histories import grant as granted_at
+from tests.fencepost.diagnosis.failovers import PINNED, diagnosis_of, finding_of
+from tests.fencepost.locktest.constructed_runs import EXPIRED, blame, grant
+
+EXCLUSION = "mutual-exclusion"
+
+
+def entry_of(found):
+    run = Recorded(found.finding, HistoryView.of(found.history.events, Options()), found.wire)
+    entry = describe(EXCLUSION, Conclusions(mistake=mistakes.recognize(found), blame=found), run)
+    proofs.check(entry, found.history, Options())
+    return entry
+
+
+def test_a_slow_removal_is_blamed_and_not_its_victim():
+    takeover = "> 1 symlink+KEY EEXIST; > 1 readlink+KEY done; > 1 unlink+KEY done; > 1 symlink+KEY done"
+    steps = (
+        f"2 acquire k; > 2 readlink+KEY done; held 2 unlink+KEY; 3 acquire k; 1 acquire k lease_ms=9000; {takeover};"
+        " 1 ok; delivered 2 unlink+KEY done; > 3 symlink+KEY done; 3 ok; 2 fail held"
+    )
+    held = blame(EXCLUSION, steps, on_files=True)
+    slow = [record for record in held.wire if record.kind in ("request", "reply")]
+    found = type(held)(held.finding, held.history, slow, 4)
+    assert (mistakes.recognize(found).name, culprit.find(found).request.client) == (mistakes.CHECK_THEN_ACT, "client-2")
+    assert any("client 2" in step for step in entry_of(found).brief.steps)
+
+
+@pytest.mark.parametrize(("reply", "blamed"), [("1", "DEL"), ("0", None)])
+def test_a_delayed_request_that_was_refused_is_not_blamed(reply, blamed):
+    other_thread = "4 acquire k lease_ms=9000 thread=1; > 0 SET@2 OK; 4 ok"
+    steps = f"0 acquire k; held 0 SET; {other_thread}; delivered 0 SET nil; > 0 DEL {reply}; > 0 SET OK; 0 ok"
+    found = blame(EXCLUSION, f'nemesis phase {{"name": "main", "clients": 4}}; {steps}')
+    at_fault = culprit.find(found)
+    assert (at_fault and at_fault.request.label) == blamed
+    assert [len(evidence.requests) for evidence in entry_of(found).evidence] == [1, 3]
+
+
+@pytest.mark.parametrize("is_late", [True, False])
+def test_a_renewal_under_way_is_late_only_if_its_request_was(is_late):
+    between = f"held 0 SET; {grant(1)}; delivered 0 SET OK" if is_late else f"> 0 SET OK; {grant(1)}"
+    found = blame(EXCLUSION, f"{grant(0, 500)}; 0 renew k lease_ms=9000; {between}; 0 ok")
+    entry = entry_of(found)
+    assert (found.details.lease_left_s, bool(entry.cause), "after losing" in entry.sentence) == (None, is_late, is_late)
+
+
+def test_a_release_that_is_refused_after_the_second_grant_is_part_of_the_proof():
+    found = blame(
+        EXCLUSION,
+        "0 acquire k lease_ms=9000; 0 ok 1; 0 release k 1; 1 acquire k; 1 ok 2; 0 fail not-held",
+        tokens="per-key",
+    )
+    entry = entry_of(found)
+    assert proofs.marked(entry) == {call.index for call in found.history.operations}
+    assert "no answer yet" not in entry.text()
+
+
+def test_a_summary_has_the_proof_and_leaves_the_other_calls_to_the_whole_entry():
+    noise = "; ".join(f"2 acquire k; 2 fail {error}" for error in ("held", "no-leader", "timeout"))
+    entry = entry_of(blame(EXCLUSION, f"{EXPIRED}; {grant(1)}; {noise}; {grant(3)}"))
+    assert (len(entry.brief.steps), len(entry.steps)) == (2, 6)
+    assert ["client 2" in text for text in ("".join(entry.lines()), entry.text(), entry.markdown())] == [
+        False,
+        True,
+        True,
+    ]
+
+
+def test_a_node_that_loses_its_unsynced_data_is_killed_after_its_last_grant():
+    run = history(leader(0, "n1"), granted_at(5.007, 1), fault("disk-lose-unsynced", "n1", 5, 6), granted_at(9, 2))
+    seen = diagnosis_of(finding_of(run, EXCLUSION, PINNED), run, PINNED).seen
+    assert ("granted" in seen[1][1], "killed" in seen[2][1]) == (True, True)
