@@ -20,6 +20,7 @@ from fencepost.diagnosis.facts import call_words
 from fencepost.diagnosis.first_violations import has_time
 from fencepost.report import log_lines
 from fencepost.report.history_view import HistoryView
+from nemesis.cluster_monitor import BECAME_PRIMARY
 from nemesis.kinds import KILL, POWER_CUT, STOP
 
 NO_FAULT, NO_TIME = "no fault was active", "at a moment that the history does not show"
@@ -134,7 +135,8 @@ def _last_answer(finding: Finding, cluster: Cluster) -> str | None:
         return None
     call = calls[-1]
     ending = call_words.error(call) if call.outcome == "info" else call_words.outcome(call)
-    return f'{wording.client(call, cluster)}\'s {wording.noun(call.f)} ended with "{ending}"'
+    ended = ending if ending.startswith("raised ") else f'ended with "{ending}"'
+    return f"{wording.client(call, cluster)}'s {wording.noun(call.f)} {ended}"
 
 
 def cited_calls(finding: Finding, cluster: Cluster) -> list[Operation]:
@@ -162,12 +164,13 @@ def when(finding: Finding, cluster: Cluster) -> str:
 
 def _same_leader(faults: Sequence[Fault], cluster: Cluster) -> str:
     """Return a clause if the last fault took out the leader, and the run saw no other one since."""
-    fault, leader = faults[-1], cluster.leader_at(faults[-1].start)
+    fault, until_ns = faults[-1], (cluster.shown_s + LEADER_LAG_S) * NANOSECONDS
+    reports = (one for one in cluster.history.events if one.f in ("leader", BECAME_PRIMARY) and one.time <= until_ns)
+    seen = {event.index: str(node) for event in reports if (node := (event.value or {}).get("node"))}
+    leader = next((seen[index] for index in reversed(seen) if index < fault.start), None)
     if cluster.size < 2 or leader is None or not cluster.takes_out(fault, leader):
         return ""
-    until_s = cluster.shown_s + LEADER_LAG_S
-    later = {one.node for one in cluster.timeline.leaders if fault.start < one.index and one.time_s <= until_s}
-    return f"; no leader other than {leader} was seen" * (later <= {leader})
+    return f"; no leader other than {leader} was seen" * all(seen[one] == leader for one in seen if fault.start < one)
 
 
 def _named(fault: Fault, cluster: Cluster) -> str:
