@@ -6,18 +6,20 @@ occurs later in the same run. Two kinds are *repeats*, which count towards an ex
 1. A violation that cites an operation which a violation of a higher-ranked claim of the same severity cites too. A lock
    that is granted twice is also not linearizable, and that is one event. So is a disagreement of the nodes in a run
    whose clients saw a safety violation: it is that violation as seen from inside. And so is the exit of a node
-   that has stopped at such a disagreement.
+   that has stopped at such a disagreement, and a stopped node's failure to recover.
 2. A violation that the same run also shows before any fault, unless a fault was aimed at a request. The run shows that
    it needs no fault, and each fault that happened to be active would otherwise get a finding of its own.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from checker.claims import asserted, log_messages, node_exits
+from checker import Finding
+from checker.claims import asserted, log_messages, node_exits, recovery
 from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
@@ -34,6 +36,8 @@ from workloads.spec import Step
 DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change"
 #: The claim that is judged by the nodes' logs.
 _INSIDE = "agreement"
+#: A node's own record of a broken invariant, whose released form is plain text.
+_OWN_FAILURE = re.compile(r"broken invariant: (\S+) failed")
 
 
 def of_run(
@@ -46,9 +50,12 @@ def of_run(
     timeline = Timeline.of(events)
     whole_run = former_ids.of_whole_run(results, system, library)
     found: list[Bug] = []
-    for claim, evidence in explanation.violations(results):
+    # A cause must precede its consequences.
+    for claim, evidence in sorted(explanation.violations(results), key=lambda pair: pair[0] == recovery.CLAIM):
         own = Signature.of_violation(claim, evidence, system, library)
-        entry = BugEntry(claim, vocabulary.capitalized(f"{vocabulary.bug(claim)}: {finding_of(evidence).headline}"))
+        gist = finding_of(evidence).headline.partition("; ")[0]
+        sentence = vocabulary.plain(f"{vocabulary.bug(claim)}: {gist}")
+        entry = BugEntry(claim, vocabulary.capitalized(sentence))
         if claim == log_messages.CLAIM:  # one message is one bug, under any faults
             signature = replace(own, faults=(), situation="a node's log")
             found.append(Bug(entry, signature, evidence=evidence, marks=(of_log_message(own.kind),)))
@@ -60,6 +67,7 @@ def of_run(
         if claim == asserted.CLAIM:  # one expectation is one bug, under any faults
             by_name, by_content = _expectation(own, results, evidence, steps)
             signature, former = by_content, (by_name, signature, *former)
+        entry = replace(entry, when=", ".join((signature.situation, *signature.faults)))
         follows = next((one.follows or one.claim for one in found if _explains(one, claim, evidence)), None)
         found.append(Bug(entry, signature, former, evidence, follows is not None, follows, run))
     faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}
@@ -90,11 +98,23 @@ def _expectation(
 
 def _explains(earlier: Bug, claim: str, evidence: Mapping[str, Any]) -> bool:
     other = earlier.signature.claim
-    if (other, claim) == (_INSIDE, node_exits.CLAIM):
-        # The released form of a node's own failure is plain text.
-        return f" {finding_of(evidence).data.get('node')} failed" in earlier.evidence["message"]
+    if other != claim and (node := _stopped_node(earlier)) and _is_death_of(node, finding_of(evidence, claim)):
+        return True
     alike = other != claim and severity_of(other) is severity_of(claim)
     return alike and (claim == _INSIDE or not cited(earlier.evidence).isdisjoint(cited(evidence)))
+
+
+def _stopped_node(violation: Bug) -> str | None:
+    if violation.claim == node_exits.CLAIM:
+        return finding_of(violation.evidence).data.get("node")
+    failure = _OWN_FAILURE.match(violation.evidence["message"])
+    return failure[1] if failure else None
+
+
+def _is_death_of(node: str, violation: Finding) -> bool:
+    if violation.claim == node_exits.CLAIM:
+        return violation.data.get("node") == node
+    return violation.data.get("kind") == recovery.NOT_READY and violation.message.startswith(f"node {node} did not")
 
 
 def cited(evidence: Mapping[str, Any]) -> set[int]:

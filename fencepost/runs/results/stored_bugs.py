@@ -7,8 +7,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-import msgspec
-
 import checker
 from checker import Verdict
 from checker.claims import asserted
@@ -21,8 +19,7 @@ from fencepost.report import bug_entry, explanation
 from fencepost.report.run_entries import LibraryRun
 from fencepost.results import bug_marks, same_bug, violations
 from fencepost.results.bug import Bug
-from fencepost.results.failure import Failure
-from fencepost.results.files import read_results
+from fencepost.results.files import read_results, read_test
 from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
@@ -34,11 +31,9 @@ from workloads.spec import Step
 def read(folder: RunFolder, results: Mapping[str, Any] | None = None) -> list[Bug]:
     """Return the confirmed bugs in a directory, each with its other symptoms. `results` replaces `results.json`."""
     # A test whose own file is damaged is read as a run: its results still have the violated claims.
-    with contextlib.suppress(KeyError, TypeError, msgspec.ValidationError):
-        test = document(folder.test)
-        failures = msgspec.convert(test["failures"], list[Failure])
-        cases = {case["name"]: case.get("folder") for case in test["cases"]}
-        return [_with_example(failure.as_bug(folder, cases)) for failure in failures]
+    with contextlib.suppress(UserError):
+        if (test := read_test(folder.path)) is not None:
+            return [_with_example(test.identify(failure, folder)) for failure in test.failures]
     entries = bug_entry.read(folder.path)
     bugs = []
     for bug in same_bug.within_a_run(list(_violations(folder, results or document(folder.results)))):
@@ -46,7 +41,7 @@ def read(folder: RunFolder, results: Mapping[str, Any] | None = None) -> list[Bu
         if stored := next((entry for entry in entries if _describes(entry, bug)), None):
             entries.remove(stored)
         bugs.append(replace(bug, entry=stored or bug.entry))
-    return bugs
+    return sorted(bugs, key=lambda bug: not bug.entry.steps)
 
 
 def history_of(folder: RunFolder) -> History:
