@@ -59,7 +59,9 @@ class Scope:
         selection = "the thorough test" if self.spec.thorough else "the standard test"
         if self.spec.only:
             selection += f", filtered to {', '.join(self.spec.only)}"
-        return f"{self.name}: {selection}; {'; '.join([counted(len(self.test.cases), 'case'), *self.test.caveats])}"
+        ran, counts = counted(len(self.test.cases), "case"), self.to_dict()
+        rest = f"{counts['casesNotExercised']} of them skipped, {counts['casesLeftOut']} not run"
+        return f"{self.name}: {selection}; {ran} ran, {rest}"
 
     @property
     def gaps(self) -> Iterator[str]:

@@ -51,7 +51,7 @@ def test_every_last_line_has_the_news_the_caveats_and_the_count(tmp_path, status
     audit = Assessment([replace(AuditedRun.of(entry, "", planted=False), tied=True)])
     run = api.Result(Verdict.VALID, merged(test, []), True, None, 0, 0, entry.folder)
     assert (audit.value, bool([*test.caveats])) == (value, bool(cases or more))
-    assert all(caveat in str(audit.summary("mine").rows) for caveat in test.caveats)
+    assert any(label == "Warning" for label, _ in audit.summary("mine").remarks()) == (value == "WARNED")
     for line in (Summary("suite", (entry,)).headline, run.summary):
         assert [part for part in (test.news, *test.caveats, f"{len(test.cases)} cases") if part not in line] == []
 
