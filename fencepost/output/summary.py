@@ -91,7 +91,7 @@ class Summary:
                 continue
             lines = list(self._reasons(kind))
             if not verbose and len(lines) > LISTED_MAX + 1:
-                lines[LISTED_MAX:] = [f"and {len(lines) - LISTED_MAX} more; -v lists them"]
+                lines[LISTED_MAX:] = [f"and {len(lines) - LISTED_MAX} more; the report and -v have all"]
             if kind is Kind.NOT_TESTED:
                 lines += self.result.no_chance
             rows += ((kind.label, line) for line in lines)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from checker import judged_summary
+from checker import judged_summary, story
 from checker.claims import release_answers, unexpected_exceptions
 from checker.claims.catalog import CATALOG
 from checker.run_warnings import is_about_exceptions, message_kind
@@ -50,10 +50,12 @@ def _first_finding(results: Results, name: str) -> str:
 
 
 def _doubts(results: Results) -> Iterator[Gap]:
-    # A violation ends a run early, so it explains what was not reached.
-    if results.coverage_short and not results.violated:
+    if results.coverage_short:
+        # A violation ends a run early, which explains a missed default minimum.
+        explained = [cause for demand, cause in below_floor(results).items() if demand != story.DEMAND]
         for reason in [finding.message for finding in results.claims[COVERAGE].findings] or ["a minimum was missed"]:
-            yield Gap(Kind.TOO_LITTLE, reason)
+            if not (results.violated and reason.startswith(tuple(explained))):
+                yield Gap(Kind.TOO_LITTLE, reason)
     # Too little activity explains why checks are undecided.
     undecided = Kind.TOO_LITTLE if results.below_floor and not results.violated else Kind.UNDECIDED
     for name, claim in results.claims.items():

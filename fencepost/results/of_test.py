@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -44,9 +45,20 @@ def judged(test: LockTestResult, incomplete: Kind = Kind.TOO_LITTLE, *, safety_o
             children.append(_without_failure(test, case, gaps))
     for rerun in test.reruns:
         children += _second_verdict(test, rerun, list(_open_questions(test, rerun, safety_only)))
-    children.sort(key=lambda child: min(map(bugs.index, child.bugs), default=len(bugs)) if bugs else 0)
+    children.sort(key=lambda child: min(map(bugs.index, child.bugs), default=len(bugs)))
     gaps = [*_limits(test), *(Gap(incomplete, problem) for problem in test.problems)]
-    return Result(bugs, gaps, test.chances, children, test.library, test_id=_test_id(test, "test", "complete"))
+    return Result(
+        bugs, gaps, test.chances, list(_numbered(children)), test.library, test_id=_test_id(test, "test", "complete")
+    )
+
+
+def _numbered(children: list[Result]) -> Iterator[Result]:
+    """Yield the children with distinct IDs. A case is listed again if a rerun has shown another violation."""
+    seen: Counter[str] = Counter()
+    for child in children:
+        group, name = child.test_id or ("", "")
+        seen[name] += 1
+        yield child if seen[name] == 1 else replace(child, test_id=(group, f"{name} ({seen[name]})"))
 
 
 def _child(test: LockTestResult, case: CaseResult) -> Result:

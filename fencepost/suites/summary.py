@@ -149,6 +149,8 @@ def result_of(entry: Entry) -> Result:
     bugs = []
     # The status says whether the run's doubts fail the suite.
     gaps = [replace(gap, kind=Kind.DETAIL) if gap.blocks else gap for gap in own.gaps]
+    if skipped := sum(gap.kind is Kind.SKIPPED for case in own.children for gap in case.gaps):
+        gaps.append(Gap(Kind.SKIPPED, f"{counted(skipped, 'case')} that should have run"))
     if entry.status is Status.VIOLATION:
         known = "" if entry.known is None else f"known violation {entry.known}"
         bugs = [replace(bug, tolerated=known) for bug in own.all_bugs or [Bug(BugEntry("a check", message))]]

@@ -9,7 +9,7 @@ from pathlib import Path
 from rich.console import Console
 from rich.text import Text
 
-from checker.severity import harm_of, worst_first
+from checker.severity import harm_of, headline, worst_first
 from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.command_hints import in_store
@@ -61,7 +61,8 @@ def _news(test: LockTestResult) -> Iterator[str]:
     if unsafe:
         yield counted(unsafe, "unsafe bug") if unsafe == bugs else f"{bugs} bugs, {unsafe} unsafe"
         return
-    yield test.news
+    is_plain = bugs and test.news == headline(failure.violated for failure in test.failures)
+    yield f"{counted(bugs, 'bug')}, none unsafe" if is_plain else test.news
     if grave := [limit.claims[0] for limit in test.limits if limit.is_grave]:
         yield f"known limit: {harm_of(min(grave, key=worst_first))}"
     if test.problems:

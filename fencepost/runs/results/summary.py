@@ -80,6 +80,8 @@ def _checks(outcome: Outcome, bugs: Sequence[Bug]) -> Iterator[Row]:
         passed = (name for name, claim in outcome.results.claims.items() if claim.verdict is Verdict.VALID)
         can_fail = (name for name in passed if name not in (COVERAGE, believed_overlaps.CLAIM))
         yield "Passed", ", ".join(map(vocabulary.check, can_fail))
+        unpromised = (name for name, claim in outcome.results.claims.items() if claim.verdict is Verdict.NOT_PROMISED)
+        yield "Not promised", ", ".join(map(vocabulary.check, unpromised))
 
 
 def _ending(outcome: Outcome) -> Iterator[Row]:

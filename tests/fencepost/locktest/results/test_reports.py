@@ -79,7 +79,7 @@ def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
     junit.write(tmp_path / "junit.xml", summary.of(result))
     (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     assert next(iter(suite)).result[0].message.startswith("unsafe") is unsafe
-    assert ("1 unsafe" if unsafe else "no safety violation") in printed.of_test(result).splitlines()[-1]
+    assert ("1 unsafe" if unsafe else "none unsafe") in printed.of_test(result).splitlines()[-1]
     for first in (
         markdown.page(summary.of(result, drawn=True)).splitlines()[2],
         next(suite.properties()).value,
