@@ -24,10 +24,10 @@ from fencepost.scenario.reader import for_test
 from fencepost.suites.entry_runner import collect
 from tests import ssh_hosts
 from tests.fencepost import typed
+from tests.fencepost.places.hosted_lock import ADAPTER, SECONDS, run
 from tests.fencepost.started import finish, history_has, start
 from tests.patience import until
 
-SECONDS = 240
 LOAD = "workload: {kind: mutex, clients: 2, keys: 1, rate: 20/s, lease: 1s, hold: 5ms}\n"
 SYSTEM = """
 from cluster.systems.base import NodeCounts
@@ -43,35 +43,6 @@ class Single(Server):
 class Replicated(Single):
     node_counts = NodeCounts(5, least=3)
     tells_addresses = True
-"""
-ADAPTER = """
-import socket, time, uuid
-
-class Lock:
-    server = "hosted_system:Single"
-
-    def __init__(self, server):
-        self.address = server.host, server.port
-
-    def ask(self, line):
-        with socket.create_connection(self.address, 2) as connection:
-            connection.sendall(line.encode() + b"\\r\\n")
-            return connection.recv(99)
-
-    def acquire(self, key, lease_s, wait_s):
-        owner, end = uuid.uuid4().hex, time.monotonic() + wait_s
-        while self.ask(f"SET {key} {owner} NX PX {int(lease_s * 1000)}") != b"+OK\\r\\n":
-            if time.monotonic() >= end:
-                return None
-            time.sleep(0.05)
-        return key, owner
-
-    def release(self, lock):
-        script = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0"
-        return self.ask(f'EVAL "{script}" 1 {lock[0]} {lock[1]}') == b":1\\r\\n"
-
-class Promising(Lock):
-    promises = {"survives": ["restart"]}
 """
 #: Release 1 forgets its locks in a crash.
 SERVE = '#!/bin/sh\n[ "$1" = --version ] && echo kv {} && exit\nexec redis-server "$@" {}\n'
@@ -106,10 +77,6 @@ def lab(shared_lab):
 def install(lab, release):
     Path("serve").write_text(release)
     lab.run(0, f"mkdir -p /opt/kv; printf %s {shlex.quote(release)} >/opt/kv/serve; chmod 755 /opt/kv/serve")
-
-
-def run(*arguments):
-    return finish(start(*arguments, cwd=Path.cwd(), long_budgets=True), SECONDS)
 
 
 def test_a_cluster_on_hosts_gets_the_cases_and_the_search_of_a_users_own_service():

@@ -19,7 +19,7 @@ from cluster.systems.server import Server, shell
 from fencepost.exits import Exit
 from fencepost.scenario import hosts_file
 from tests import ssh_hosts
-from tests.fencepost.places.test_own_service_over_ssh import ADAPTER, SECONDS, run
+from tests.fencepost.places.hosted_lock import ADAPTER, SECONDS, run
 from tests.fencepost.started import history_has, start
 from tests.patience import PATIENCE_S, until
 
