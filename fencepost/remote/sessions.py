@@ -174,8 +174,8 @@ class DaskWorkers(Workers):
         if isinstance(offer, str):
             return offer
         problems = offer.problems or requirements.differences(self._expected, offer.found)
-        unmentioned = [file for file in offer.missing if file not in self._project.required_secrets]
-        return "; ".join(problems) + without(unmentioned) if problems else None
+        is_explained = not self._project.required_secrets.keys().isdisjoint(offer.missing)
+        return "; ".join(problems) + without([] if is_explained else offer.missing) if problems else None
 
     def _refuse(self, address: str, problem: str) -> None:
         if address not in self._refused:
