@@ -14,13 +14,13 @@ from rich.console import Console
 
 from fencepost import changed_calls, replays
 from fencepost.evidence import Evidence, Risk
-from fencepost.exits import Exit
 from fencepost.locktest import runner as locktest
 from fencepost.locktest.checkpoints import FileBugs
 from fencepost.replays.decision import TIME_UP
 from fencepost.replays.terminal import Display
 from fencepost.replays.workers import Workers
 from fencepost.report.bug_entry import BugEntry
+from fencepost.results.gap import Gap, Kind
 from fencepost.runs import runner
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
@@ -92,7 +92,7 @@ def replay(
     if is_aimless and (call := changed_calls.call_of(scenario)):
         cases = _within(call.test(), deadline - time.monotonic())
         if cases is None:
-            done = replace(done, stopped=(Exit.COVERAGE, TIME_UP))
+            done = replace(done, stopped=Gap(Kind.TOO_LITTLE, TIME_UP))
         else:
             display.say(call.announcement())
             test, outcome = (workers or Workers()).call(locktest.run, cases, store, display.console)

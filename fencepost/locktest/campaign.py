@@ -10,7 +10,6 @@ import contextlib
 import time
 from dataclasses import replace
 
-from fencepost.exits import Exit
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -27,6 +26,7 @@ from fencepost.locktest.running.activity import CountingExecutor
 from fencepost.locktest.running.case_executor import shared_scenario, started
 from fencepost.locktest.sequences import shrinking
 from fencepost.remote.sessions import DaskWorkers
+from fencepost.results.gap import Gap
 from fencepost.results.lock_test import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
@@ -108,7 +108,7 @@ class Campaign:
         self._executor.load.dask = self._dask
         return self._executor
 
-    def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
+    def conclude(self, *, hurried: bool) -> list[Gap]:
         """Judge the cancelled runs unless `hurried`, and return the reasons why the campaign is incomplete."""
         if self._searcher is not None:
             return self._searcher.conclude(hurried=hurried)

@@ -41,6 +41,7 @@ from fencepost.remote.sessions import SILENCE_S_MAX, DaskWorkers
 from fencepost.replays.reduction.stored import BUDGET_S, applies_to
 from fencepost.report.bug_entry import WIDTH
 from fencepost.results.files import merged, write_results, write_test
+from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import LockTestResult, State
 from fencepost.runs import event_loop, host_turn, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
@@ -166,7 +167,7 @@ class _Test:
         self._tolerance = tolerance
         self._exit_first = exit_first or campaign.stops_at_first_bug
         #: The reasons why the test ended early or is incomplete.
-        self._ended: list[tuple[Exit, str]] = []
+        self._ended: list[Gap] = []
         #: The message about a full disk, if that ended the test.
         self.shortage: str | None = None
         self._stories = bug_stories.BugStories(campaign.subject, campaign.folder, campaign.jobs)
@@ -184,21 +185,21 @@ class _Test:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
             if not (interrupts.first or self.shortage or self._ended):
-                self._ended.append((Exit.UNKNOWN, self._campaign.stop_reason))
+                self._ended.append(Gap(Kind.INCOMPLETE, self._campaign.stop_reason))
         except* Exception as problems:
             failure = logged(problems, "the test")
             self.shortage = self.shortage or disk_space.shortage_in(problems, self._campaign.folder.path)
             if not self.shortage:
-                self._ended.append((Exit.HARNESS, f"Fencepost failed: {failure}"))
+                self._ended.append(Gap(Kind.FAILED, f"Fencepost failed: {failure}"))
         finally:
             for task in (failures, stop):
                 task.cancel()
         self.progress.doing = "writing the reports"
         if self.shortage:
-            self._ended.append((Exit.HARNESS, self.shortage))
+            self._ended.append(Gap(Kind.FAILED, self.shortage))
         ended_for_a_reason = self._ended or interrupts.first or self._state.omissions.unusable
         if not self._state.agenda.complete and not ended_for_a_reason:
-            self._ended.append((Exit.COVERAGE, "the time was up before the lock's requests had been recorded"))
+            self._ended.append(Gap(Kind.TOO_LITTLE, "the time was up before the lock's requests had been recorded"))
         # The runs that met a full disk have incomplete histories, and their nodes may have failed because of it.
         self._ended += self._campaign.conclude(hurried=interrupts.hurried or bool(self.shortage))
 
@@ -216,7 +217,7 @@ class _Test:
                 self.shortage = shortage
                 work.cancel()
             elif lost := host_turn.lost(self._campaign.subject.base):
-                self._ended.append((Exit.HARNESS, f"{lost}; once it is back, `fencepost heal` cleans it"))
+                self._ended.append(Gap(Kind.FAILED, f"{lost}; once it is back, `fencepost heal` cleans it"))
                 work.cancel()
             elif forecast := self.progress.forecast():
                 console.print(Text(forecast))
@@ -269,7 +270,7 @@ class _Test:
             )
         if shortage := disk_space.shortage(self._campaign.folder.path):
             self.shortage = shortage
-            self._ended.append((Exit.HARNESS, shortage))
+            self._ended.append(Gap(Kind.FAILED, shortage))
 
     async def _result_with_only(self, causes: set[Cause]) -> LockTestResult:
         """Return the result so far, without the violations that still await their confirmation."""
@@ -302,7 +303,7 @@ class _Test:
         folder = self._campaign.folder
         signal = self.interrupts.first
         if signal:
-            self._ended.append((Exit.UNKNOWN, f"{signal} ended the test early"))
+            self._ended.append(Gap(Kind.INCOMPLETE, f"{signal} ended the test early"))
         done = self._campaign.completed(self._summarize(self._state), scenario)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         bug_entries.store(done, folder.path)
@@ -329,7 +330,7 @@ class _Test:
     def unwritten(self, scenario: Scenario, problem: str) -> tuple[LockTestResult, Outcome]:
         """Return the result of a test whose reports cannot be written. Raises UserError unless it has found a bug."""
         if not self.shortage:
-            self._ended.append((Exit.HARNESS, problem))
+            self._ended.append(Gap(Kind.FAILED, problem))
         done = self._summarize(self._state)
         if not done.failures:
             raise UserError(problem)

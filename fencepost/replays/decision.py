@@ -71,8 +71,8 @@ class Replay:
     #: The number of runs, if the user gave one.
     times: int | None = None
     trials: tuple[Trial, ...] = ()
-    #: The exit code and the reason, if a further run could not start.
-    stopped: tuple[Exit, str] | None = None
+    #: Why a further run could not start.
+    stopped: Gap | None = None
     #: The last line, if other cases took the scenario's place.
     conclusion: str = ""
     #: In how many ways the nodes can have the roles, if the report does not say which is the right one.
@@ -168,7 +168,7 @@ class Replay:
             is_undecided = self.signal or self._count(Shown.NO_VERDICT)
             gaps.append(Gap(Kind.UNDECIDED if is_undecided else Kind.TOO_LITTLE, self.reason))
             if self.stopped is not None:
-                gaps.append(Gap(Kind.of(self.stopped[0]), self.stopped[1]))
+                gaps.append(self.stopped)
         return results.Result(bugs, gaps)
 
     @property
@@ -177,7 +177,7 @@ class Replay:
 
     @property
     def repetition(self) -> Repetition:
-        error = self.stopped[1] if self.stopped and self.stopped[0] is Exit.HARNESS else None
+        error = self.stopped.reason if self.stopped and self.stopped.exit is Exit.HARNESS else None
         return Repetition(self.times or len(self.trials), self.outcomes, error)
 
     def describe(self) -> str:
@@ -188,7 +188,7 @@ class Replay:
         elif self.result is Result.NOT_REPRODUCED and self.evidence is not None and self.evidence.chances > 1:
             parts.append(f"it showed in {self.evidence.failures} of {self.evidence.chances} before")
         if self.stopped is not None:
-            parts.append(f"no further run could start: {self.stopped[1]}")
+            parts.append(f"no further run could start: {self.stopped.reason}")
         return self.conclusion or Summary(self.as_result, "; ".join(parts)).headline
 
     def to_dict(self) -> dict[str, Any]:

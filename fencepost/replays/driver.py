@@ -29,6 +29,7 @@ from fencepost.replays.decision import (
 from fencepost.replays.terminal import Display
 from fencepost.replays.trial import Shown, Trial, judge
 from fencepost.replays.workers import Workers
+from fencepost.results.gap import Gap, Kind
 from fencepost.runs import runner
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
@@ -87,7 +88,7 @@ def replay(
     while not state.is_over:
         began_s = time.monotonic()
         if state.trials and began_s + state.run_s >= until:
-            return replace(state, stopped=(Exit.COVERAGE, TIME_UP))
+            return replace(state, stopped=Gap(Kind.TOO_LITTLE, TIME_UP))
         # The search for a source line takes another run, and one line is enough.
         find_line = display.wants_line and state.exit is not Exit.VIOLATED
         console = display.next_run(scenario, state)
@@ -114,7 +115,9 @@ def replay(
             if not state.trials:
                 raise problem
             is_error = isinstance(problem, UserError)
-            return replace(state, stopped=(Exit.HARNESS, str(problem)) if is_error else (Exit.UNKNOWN, "interrupted"))
+            return replace(
+                state, stopped=Gap(Kind.FAILED, str(problem)) if is_error else Gap(Kind.INCOMPLETE, "interrupted")
+            )
     return state
 
 

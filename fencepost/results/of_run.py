@@ -50,12 +50,13 @@ def _first_finding(results: Results, name: str) -> str:
 
 
 def _doubts(results: Results) -> Iterator[Gap]:
-    if results.coverage_short:
-        # A violation ends a run early, which explains a missed default minimum.
-        explained = [cause for demand, cause in below_floor(results).items() if demand != story.DEMAND]
-        for reason in [finding.message for finding in results.claims[COVERAGE].findings] or ["a minimum was missed"]:
-            if not (results.violated and reason.startswith(tuple(explained))):
-                yield Gap(Kind.TOO_LITTLE, reason)
+    missed = results.claims[COVERAGE].findings if results.coverage_short else ()
+    for finding in missed:
+        is_default = finding.data.get("kind") == BELOW_FLOOR and finding.data.get("demand") != story.DEMAND
+        if not (is_default and results.violated):  # a violation ends a run early
+            yield Gap(Kind.TOO_LITTLE, finding.message)
+    if results.coverage_short and not missed:
+        yield Gap(Kind.TOO_LITTLE, "a minimum was missed")
     # Too little activity explains why checks are undecided.
     undecided = Kind.TOO_LITTLE if results.below_floor and not results.violated else Kind.UNDECIDED
     for name, claim in results.claims.items():

@@ -46,7 +46,10 @@ def judged(test: LockTestResult, incomplete: Kind = Kind.TOO_LITTLE, *, safety_o
     for rerun in test.reruns:
         children += _second_verdict(test, rerun, list(_open_questions(test, rerun, safety_only)))
     children.sort(key=lambda child: min(map(bugs.index, child.bugs), default=len(bugs)))
-    gaps = [*_limits(test), *(Gap(incomplete, problem) for problem in test.problems)]
+    gaps = [
+        *_limits(test),
+        *(Gap(incomplete, problem.removeprefix(f"{incomplete.label}: ")) for problem in test.problems),
+    ]
     return Result(
         bugs, gaps, test.chances, list(_numbered(children)), test.library, test_id=_test_id(test, "test", "complete")
     )

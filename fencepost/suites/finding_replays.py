@@ -35,6 +35,7 @@ from fencepost.findings.sightings import CONFIRMED, REPLAY, Sighting
 from fencepost.replays import decision, edits, reports
 from fencepost.replays.terminal import Count
 from fencepost.replays.workers import ProcessWorkers, Workers
+from fencepost.results.gap import Gap, Kind
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
@@ -308,7 +309,7 @@ class FindingReplays:
         finding, replay = job.finding, ran.replay
         of_lock = self._unfixed(finding)
         explained = _claims(of_lock)
-        self.interrupted |= replay.signal is not None or replay.stopped == (Exit.UNKNOWN, "interrupted")
+        self.interrupted |= replay.signal is not None or replay.stopped == Gap(Kind.INCOMPLETE, "interrupted")
 
         def as_entry(outcome: Outcome) -> Entry:
             entry = entry_of(job.file, outcome, ran.seconds)
@@ -407,7 +408,7 @@ def _repeated(replay: replays.Replay, run: Callable[..., replays.Replay]) -> rep
     try:
         again = run(once=True)
     except UserError as problem:
-        return replace(replay, stopped=(Exit.HARNESS, str(problem)))
+        return replace(replay, stopped=Gap(Kind.FAILED, str(problem)))
     if again.conclusion:  # other cases ran in its place
         return replay
     return replace(replay, trials=(*replay.trials, *again.trials), stopped=again.stopped)

@@ -11,7 +11,7 @@ from checker.claims.catalog import EXCLUSION, OF_NODES
 from checker.faults.known_limits import LIMITS, declaration
 from checker.severity import is_safety, worst_first
 from cluster.libraries.adapter_metadata import CLOCKS, SECOND_RELEASE
-from fencepost.exits import Exit, worst
+from fencepost.exits import worst
 from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.cases.case_scenario import Case
@@ -21,7 +21,7 @@ from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.results.gap import Kind
+from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import BASICS, UNCONFIRMED, Aside, CaseResult, KnownLimit, LockTestResult, State
 from fencepost.results.of_run import caveats
 from fencepost.results.of_test import judged
@@ -35,12 +35,12 @@ def summarize(
     folder: Path,
     server: str,
     seconds: float,
-    ended: Sequence[tuple[Exit, str]],
+    ended: Sequence[Gap],
     tolerance: Tolerance,
 ) -> LockTestResult:
     """Return the result of a test from its runs.
 
-    `ended` has an exit code and a message for each interrupt or harness failure that ended the test early.
+    `ended` has a gap for each interrupt or harness failure that ended the test early.
     """
     representatives = confirmation.representative_runs(log)
     disturbed = confirmation.disturbed_runs(log)
@@ -52,7 +52,7 @@ def summarize(
     # A search has deleted most of its periods, and reports its gaps from its own totals.
     missing = {} if subject.spec.search else gaps.unexercised_rows(log, omissions)
     blind = [] if subject.spec.search else gaps.blind_rows(log)
-    problems = list(ended) or [(Exit.COVERAGE, gap) for gap in gaps.gaps(subject, log, omissions, cases, missing)]
+    problems = list(ended) or [Gap(Kind.TOO_LITTLE, gap) for gap in gaps.gaps(subject, log, omissions, cases, missing)]
     notes = list(gaps.notes(subject, log, omissions))
     result = LockTestResult(
         library=subject.adapter.name,
@@ -63,7 +63,7 @@ def summarize(
         folder=str(folder),
         guarantees=_table(subject, [*cases, *failed], missing, blind),
         failures=failures,
-        problems=[message for _, message in problems],
+        problems=[gap.reason for gap in problems],
         notes=list(map(str, notes)),  # msgspec encodes no subclass of str
         asides=tuple(str(note) for note in notes if isinstance(note, Aside)),
         protocol=_protocol(subject, log),
@@ -80,7 +80,7 @@ def summarize(
         left_out={row: [case.name for case in cases] for row, cases in gaps.left_out(log, omissions).items()},
     )
     result = tolerance.apply(result)
-    decided = judged(result, Kind.of(worst(code for code, _ in problems)), safety_only=tolerance.safety_only)
+    decided = judged(result, Kind.of(worst(gap.exit for gap in problems)), safety_only=tolerance.safety_only)
     return replace(result, verdict=decided.verdict.value, exit_code=int(decided.exit), summary="")
 
 

@@ -25,7 +25,7 @@ from checker.operations import refused
 from checker.severity import is_safety
 from cluster.errors import PlaceError
 from cluster.plurals import counted
-from fencepost.exits import Exit, UserError
+from fencepost.exits import UserError
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import quorum_probe, worker
@@ -44,6 +44,7 @@ from fencepost.locktest.periods.totals import Totals
 from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.running.case_executor import Executor
+from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import EXPIRY, FULL_CRASH
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
@@ -92,7 +93,7 @@ class Searcher:
         #: The cluster of each period that is running, by the period's name.
         self._unfinished: dict[str, Cluster] = {}
         #: What keeps the search from passing, besides its periods.
-        self.problems: list[tuple[Exit, str]] = []
+        self.problems: list[Gap] = []
 
     @property
     def boot_s(self) -> float:
@@ -233,7 +234,7 @@ class Searcher:
                 )
         else:
             self._clusters_max = 0
-            self.problems.append((Exit.HARNESS, f"the cluster did not start: {problem}"))
+            self.problems.append(Gap(Kind.FAILED, f"the cluster did not start: {problem}"))
 
     async def _run_periods(self, cluster: Cluster, process: worker.Worker) -> None:
         for period in self._periods(cluster):
@@ -319,7 +320,7 @@ class Searcher:
             self._periods_left -= 1
         return self._chooser.with_faults(cluster, number, self._spare_s(), self.totals.faults, self._gaps.in_doubt())
 
-    def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
+    def conclude(self, *, hurried: bool) -> list[Gap]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
         omissions = self._state.omissions
         for attempt in () if hurried else self._executor.cancelled(only_proof=False):
@@ -330,7 +331,7 @@ class Searcher:
                 reason = reasons.get(kind, "this cluster cannot get that fault")
                 omissions.not_tested(kind, reason, blocks=self.spec.kinds is not None)
         if self._errors >= ERRORS_MAX:
-            self.problems.append((Exit.HARNESS, f"the search gave up after {self._errors} errors in a row"))
+            self.problems.append(Gap(Kind.FAILED, f"the search gave up after {self._errors} errors in a row"))
         if settled := self.log.settled:
             where = ", ".join(settled[:3]) + ", ..." * (len(settled) > 3)
             omissions.note(f"{counted(len(settled), 'period')} had no verdict, but passed when repeated: {where}")
@@ -347,7 +348,7 @@ class Searcher:
             self.log.add(attempt, self._unfinished[attempt.case.name].had)
         elif (outage := _given_up(attempt)) is not None:
             message = f"the search ended during an outage in {attempt.outcome.folder.path}: {headline(outage)}"
-            self.problems.append((Exit.UNKNOWN, message))
+            self.problems.append(Gap(Kind.INCOMPLETE, message))
 
     def _note_gaps(self) -> None:
         omissions = self._state.omissions
@@ -360,7 +361,7 @@ class Searcher:
         if self.spec.kinds is None and (missing := self.totals.situations.describe_missing()):
             omissions.note(missing)
         if shortfall := self._gaps.shortfall(self.plan.subject.promises, with_faults=self.spec.kinds != ()):
-            self.problems.append((Exit.COVERAGE, shortfall))
+            self.problems.append(Gap(Kind.TOO_LITTLE, shortfall))
 
 
 def _may_be_damaged(attempt: Attempt) -> bool:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from fencepost.exits import Exit
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.judging import result_aggregation
 from fencepost.locktest.judging.omissions import Omissions
@@ -15,6 +14,7 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.planning import time_needed
 from fencepost.locktest.planning.agenda import Agenda
+from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import LockTestResult
 
 
@@ -37,11 +37,11 @@ class LockTestState:
         folder: Path,
         server: str,
         seconds: float,
-        ended: Sequence[tuple[Exit, str]],
+        ended: Sequence[Gap],
         tolerance: Tolerance,
     ) -> LockTestResult:
         """Return the result that the test has if it ends now, with its open cases left out."""
         omissions = replace(self.omissions, unfinished=dict(self.agenda.open))
         result = result_aggregation.summarize(subject, self.log, omissions, folder, server, seconds, ended, tolerance)
-        was_stopped = any(code is not Exit.COVERAGE for code, _ in ended)
+        was_stopped = any(gap.kind is not Kind.TOO_LITTLE for gap in ended)
         return result if was_stopped else time_needed.noted(result, self.agenda)

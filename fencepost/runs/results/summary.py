@@ -16,17 +16,16 @@ from fencepost import vocabulary
 from fencepost.console import verdicts
 from fencepost.exits import Exit
 from fencepost.output.summary import Summary
-from fencepost.report import bug_entry
 from fencepost.report.bug_entry import Row
 from fencepost.results.bug import Bug
 from fencepost.runs.provenance import code_copy
-from fencepost.runs.results import analysis
+from fencepost.runs.results import analysis, stored_bugs
 from fencepost.runs.results.outcome import Outcome
 
 
 def of(outcome: Outcome, *, verbose: bool = False) -> Summary:
     """Return the summary. With `verbose`, it has the table of all checks."""
-    bugs = [Bug(entry) for entry in bug_entry.read(outcome.folder.path) if entry.is_diagnosed or entry.steps]
+    bugs = stored_bugs.read(outcome.folder, outcome.to_dict())
     text = list(outcome.steps)
     if verbose and outcome.results is not None:
         text += (
@@ -72,7 +71,7 @@ def _tested(outcome: Outcome) -> Iterator[Row]:
 
 def _checks(outcome: Outcome, bugs: Sequence[Bug]) -> Iterator[Row]:
     """Yield the failed checks that no entry explains, or else those that passed."""
-    explained = {claim for bug in bugs for claim in (bug.claim, *bug.entry.covers)}
+    explained = {claim for bug in bugs for part in bug.parts for claim in (part.claim, *part.entry.covers)}
     for bug in outcome.result.bugs:
         if bug.claim not in explained:
             yield "Also failed" if bugs else "Failed", bug.entry.sentence.partition("\n")[0]

@@ -56,8 +56,9 @@ def test_the_most_frequent_exception_shows_unless_it_is_known_to_be_harmless(cla
 @pytest.mark.parametrize("covers", [(), ("asserted",)])
 def test_a_step_that_failed_by_a_violation_is_not_counted_as_another(covers, tmp_path):
     failed = ClaimResult(Verdict.INVALID)
+    told = replace(failed, findings=(Finding("told", Verdict.INVALID, "held"),))
     bug_entry.write(tmp_path, [bug_entry.BugEntry("told", "Unnoticed loss", hint="ask a majority", covers=covers)])
-    text = printed.of_run(ended({"told": failed, "asserted": failed}, folder=RunFolder(tmp_path)))
+    text = printed.of_run(ended({"told": told, "asserted": failed}, folder=RunFolder(tmp_path)))
     assert ("unsafe" in text, "asserted" in text) == (True, not covers)
 
 

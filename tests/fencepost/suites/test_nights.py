@@ -94,13 +94,13 @@ def test_a_suite_whose_faults_were_all_skipped_is_not_trustworthy(night):
     code, summary, said = night(skipped=skipped + nemesis)
     assert (code, summary["counts"]["coverage"]) == (Exit.UNKNOWN, 1)
     assert (len(summary["distrust"]), summary["complete"]) == (2, False), "no grant, and no fault"
-    assert all(reason in said for reason in summary["distrust"])
+    assert all(reason in " ".join(said.split()) for reason in summary["distrust"])
 
 
 def test_a_suite_that_misses_a_planted_bug_is_not_trustworthy(night):
     code, summary, said = night(sound=CALM, planted=f"{CALM}expect: {{invalid: [mutual-exclusion]}}\n")
     [reason] = summary["distrust"]
-    assert (code, reason.endswith(": planted"), reason in said) == (Exit.UNKNOWN, True, True)
+    assert (code, reason.endswith(": planted"), reason in " ".join(said.split())) == (Exit.UNKNOWN, True, True)
 
 
 def test_the_morning_after(night, tmp_path, monkeypatch):

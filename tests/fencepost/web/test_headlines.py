@@ -8,7 +8,7 @@ from starlette.requests import Request
 from fencepost.web.app import Pages
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
-from tests.fencepost.web.test_web import add
+from tests.fencepost.web.stored_runs import add
 
 
 async def headline(store, page):

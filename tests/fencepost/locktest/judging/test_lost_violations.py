@@ -29,10 +29,10 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.results.files import merged
+from fencepost.results.of_test import judged
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from fencepost.suites.entry_tests import broken_claims, gaps
 from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.locktest.scripted_lock import (
     FINE,
@@ -282,7 +282,7 @@ def test_no_safety_violation_in_any_run_ends_as_a_pass(tmp_path, seed):
     strict = test_state.summarize(lock, tmp_path, "redis", 1, [], Tolerance())
     assert len(strict.runs) == len(seen) + 1
     assert merged(strict, []).exit_code == strict.exit_code
-    assert (not gaps(strict) and not broken_claims(strict)) == strict.passed
+    assert (judged(strict).verdict == "valid") == strict.passed
     failures = [*strict.parts, *strict.unconfirmed]
     unsafe = [one for one in seen if any(map(is_safety, set(one.violated) - one.case.waiver.claims))]
     disturbed = {one.name for one in strict.reruns if one.disturbed}
