@@ -11,7 +11,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.fencepost.locktest.replay import RECORDINGS, replayed
+from checker import Verdict
+from tests.fencepost.locktest.replay import RECORDINGS, checked, replayed
 
 FILE = Path(__file__).with_name("decisions.txt")
 NAMES = sorted(path.name.removesuffix(".json.xz") for path in RECORDINGS.iterdir())
@@ -25,9 +26,17 @@ def _symptom(part):
     return " ".join(map(str, words))
 
 
-def decided(result):
-    """Return the exit code, the bugs with their IDs and causes, and the state of each case, as lines."""
-    lines = []
+def _histories(name):
+    """Yield a line for each history in which the checker alone finds or doubts something."""
+    for run, results in checked(name):
+        verdicts = sorted((claim, one.verdict) for claim, one in results.claims.items())
+        if bad := [f"{claim}={one.value}" for claim, one in verdicts if one in (Verdict.INVALID, Verdict.UNKNOWN)]:
+            yield f"history {run} {' '.join(bad)}"
+
+
+def decided(name, result):
+    """Return the exit code, the bugs with their IDs and causes, the cases' states and the histories' verdicts."""
+    lines = list(_histories(name))
     for label, bugs in (("bug", result.failures), ("unconfirmed", result.unconfirmed)):
         for bug in bugs:
             lines.append(f"{label} {_symptom(bug)}")
@@ -66,7 +75,7 @@ def main():
     decisions, changed = committed(), 0
     for name in sorted(names):
         with tempfile.TemporaryDirectory() as folder:
-            now = decided(replayed(name, Path(folder)))
+            now = decided(name, replayed(name, Path(folder)))
         if lines := changes(name, decisions.get(name, []), now):
             print(*lines, sep="\n", flush=True)
             changed += 1

@@ -1,4 +1,4 @@
-"""What earlier releases printed and stored still applies. `ids.json` has their IDs for each recording."""
+"""What earlier releases printed and stored still applies. `test_decisions` checks their IDs of each recording."""
 
 import json
 from dataclasses import replace
@@ -16,44 +16,13 @@ from fencepost.results.of_test import judged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from tests.compatibility.commands import STORED, unpack
+from tests.compatibility.commands import unpack
 from tests.compatibility.interface import contains
-from tests.fencepost.locktest.replay import RECORDINGS, replayed
-
-IDS = {path.parent.name: json.loads(path.read_text()) for path in sorted(STORED.glob("*/ids.json"))}
-#: Larger recordings are replayed in the slow group.
-QUICK_BYTES_MAX = 5400
-#: The cases whose violations the releases before 0.4.0 took for an expiry, and so gave no ID. PySyncObj does not sync
-#: its journal, and loses grants in a power cut that are too young to have expired.
-ONCE_EXEMPT = {"pysyncobj": ("cluster.power-",)}
+from tests.fencepost.locktest.replay import replayed
 
 
 def accepting(*ids):
     return Tolerance(accepted={one: Accepted(one, one) for one in ids})
-
-
-def each_set_of_ids():
-    """Yield each recording with the IDs of each release that changed them."""
-    releases = {(name, frozenset(ids)): release for release in reversed(IDS) for name, ids in IDS[release].items()}
-    for (name, ids), release in releases.items():
-        large = (RECORDINGS / f"{name}.json.xz").stat().st_size > QUICK_BYTES_MAX
-        yield pytest.param(name, ids, id=f"{name}-{release}", marks=[pytest.mark.slow] if large else [])
-
-
-@pytest.mark.parametrize(("name", "ids"), list(each_set_of_ids()))
-def test_the_ids_of_a_recording_still_accept_its_failures(name, ids, tmp_path):
-    done = replayed(name, tmp_path, accepting(*ids))
-    assert done.parts
-    new = [one for one in done.parts if not one.tolerated]
-    known = [one for one in new if not all(case.startswith(ONCE_EXEMPT.get(name, ())) for case in one.cases)]
-    assert [(one.id, one.claim, one.cases) for one in known] == []
-    assert len(new) < len(done.parts)
-
-
-@pytest.mark.parametrize("release", IDS)
-def test_the_quick_tests_replay_ids_of_each_release(release):
-    quick = [one.values for one in each_set_of_ids() if not one.marks]
-    assert any(ids == set(IDS[release].get(name, ())) for name, ids in quick)
 
 
 @pytest.mark.parametrize("earlier", ["f97c95a4", "f6b2ddbc"], ids=["7190d06d", "0093b24f"])

@@ -7,6 +7,7 @@ those that its Compose file needs. A test that was started as `python -m tests.f
 the lines that its clients executed, so that its recording shows `where` too. With `--merge`, the test's cases, such
 as those of a run with `-k`, replace those of the same name, and the recording keeps its others.
 
+Cases run in their recorded order, whatever the planner prefers today. `checked` judges the histories without any case.
 Every replay fails if its result lacks something that `second_opinion` finds in the histories.
 
 A recording shows what the rules decide, but not that a changed case still provokes its bug:
@@ -52,6 +53,7 @@ from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.planning.next_cases import Job
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.sequences import actions, generation
 from fencepost.results import lock_test
@@ -232,6 +234,22 @@ def record(name, adapter, directory, variables, *, merge=False):
     _save(name, recording)
 
 
+def _restored(run, folder):
+    folder.history.write_bytes(unpacked(*run["history"]))
+    folder.wire.write_bytes(unpacked(*run["wire"]))
+    write_json(folder.record, run["record"])
+    return StoredRun(folder)
+
+
+def checked(name):
+    """Yield each run's name and the checker's results, under the options that the run stored. Nothing is planned."""
+    numbers = Counter()
+    with tempfile.TemporaryDirectory() as scratch:
+        for run in load(name)["runs"]:
+            numbers[run["case"]] += 1
+            yield f"{run['case']}.{numbers[run['case']]}", _restored(run, RunFolder(Path(scratch))).judge()
+
+
 class Replay:
     """An executor that returns recorded runs, judged by today's rules."""
 
@@ -242,8 +260,15 @@ class Replay:
         #: The promises that each run was judged by, by its directory.
         self.judged_by = {}
         self.rounds = msgspec.convert(recording["basics"], list[list[CheckResult]])
-        for run in recording["runs"]:
-            self.recorded.setdefault(run["case"], []).append(run)
+        self.positions = {}
+        for position, run in enumerate(recording["runs"]):
+            runs = self.recorded.setdefault(run["case"], [])
+            self.positions[run["case"], len(runs)] = position
+            runs.append(run)
+
+    def position(self, job):
+        """Return a sort key that puts jobs in their recorded order, and those without a run of their own last."""
+        return self.positions.get((job.case.name, self.asked[job.case.name]), len(self.positions)), job.name
 
     async def basics(self):
         return self.rounds.pop(0)
@@ -251,9 +276,7 @@ class Replay:
     async def run(self, case, record=None):
         self.asked[case.name] += 1
         number, runs = self.asked[case.name], self.recorded.get(case.name, ())
-        # The first case that shows a violation is the one to confirm it, so those that did so end first.
-        for _ in range(1 if any(one.get("lines") for one in runs) else 20):
-            await asyncio.sleep(0)
+        await asyncio.sleep(0)
         folder = RunFolder(self.folder.cases / f"{case.name}.{number}")
         folder.path.mkdir(parents=True)
         if not runs:
@@ -261,12 +284,9 @@ class Replay:
                 replace(case, optional=True), Outcome(case.scenario, folder, checker.Results({}, {}, {}, 0)), None, 0
             )
         run = runs[min(number, len(runs)) - 1]
-        folder.history.write_bytes(unpacked(*run["history"]))
-        folder.wire.write_bytes(unpacked(*run["wire"]))
-        write_json(folder.record, run["record"])
+        stored, history = _restored(run, folder), checker.read(folder.history)
         if run.get("lines"):
             _write_lines(folder, run["lines"])
-        stored, history = StoredRun(folder), checker.read(folder.history)
         then = stored.planned_rules.options
         if changes := _changes(case, run):
             self.stale[case.name] = f"differs in {', '.join(changes)}"
@@ -342,22 +362,19 @@ def replayed(name, folder, tolerance=None, only=None):
         offered.add(case)
         return selected(case) and (case in executor.recorded or (case == "try" and bool(executor.rounds[0])))
 
-    async def run():
-        traced = any(one.get("lines") for one in recording["runs"])
-        await schedule(lock, executor, test_state, len(recording["runs"]) if traced and not cluster_of(lock) else 1)
-
     with contextlib.chdir(ROOT), mock.patch.dict(os.environ, recording["variables"]), adapters.pinned():
         lock = subject_of(override(for_test(recording["adapter"], LockTestSpec(thorough, lease_ms)), seed=seed))
         lock = replace(lock, cannot_try=lock.may_block and "refused" not in executor.recorded)
         with (
             mock.patch.object(LockTestSpec, "selects", selects),
+            mock.patch.object(Job, "precedence", property(executor.position)),
             mock.patch.object(worker, "started", _cluster_for(lock)),
             mock.patch.object(Plan, "no_disks", None),
             _only_recorded_calls(recording["runs"]),
             _only_recorded_kinds(list(filter(selected, executor.recorded))),
             mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
         ):
-            asyncio.run(run())
+            asyncio.run(schedule(lock, executor, test_state))
         done = test_state.summarize(lock, folder, recording["server"], 0, [], tolerance or Tolerance())
     msgspec.json.encode(done)  # as the command stores it
     lacking = accounts.lacking(done, test_state, executor.judged_by, folder)

@@ -14,8 +14,7 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.results.lock_test import State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
-from tests.fencepost.diagnosis import checked_entries
-from tests.fencepost.locktest.replay import CLUSTER_FAULTS, RECORDINGS, StaleRecordingError, load, replayed
+from tests.fencepost.locktest.replay import CLUSTER_FAULTS, StaleRecordingError, load, replayed
 from tests.sampling import first_quick
 
 CLUSTER_ROWS = ("failover", "clients split")
@@ -42,18 +41,10 @@ CLUSTER_ROWS = ("failover", "clients split")
         1,
     ),
 )
-def test_a_correct_lock_passes(name, rows, tmp_path):
-    result = replayed(name, tmp_path)
+def test_a_correct_lock_passes(name, rows, result_of):
+    result = result_of(name)
     assert (result.exit_code, result.overlaps) == (0, []), result.summary
     assert all(result.guarantees[row]["mutual-exclusion"] == "held" for row in ("no fault", *rows))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", sorted(path.name.removesuffix(".json.xz") for path in RECORDINGS.iterdir()))
-def test_a_result_lacks_nothing_and_its_entries_are_true(name, tmp_path):
-    result = replayed(name, tmp_path)  # the replay asks the second opinion
-    assert result.cases
-    checked_entries.check_test(result, tmp_path)
 
 
 @pytest.mark.slow
@@ -86,22 +77,22 @@ def test_zookeeper_is_safe_and_kazoo_keeps_its_ids(tmp_path):
 
 
 @pytest.mark.slow
-def test_two_leaders_fail_although_no_question_met_them(tmp_path):
+def test_two_leaders_fail_although_no_question_met_them(result_of):
     """The official client's renewal has no timeout. It led for 8.5 s beside its successor, on a lease of 3 s."""
-    result = replayed("kubernetes", tmp_path)
+    result = result_of("kubernetes")
     assert (result.exit_code, [failure.claim for failure in result.failures]) == (1, ["told"])
     assert "holder-cut-off" in result.failures[0].cases
 
 
 @pytest.mark.slow
-def test_a_check_that_falls_back_to_a_stale_read_fails_when_its_node_is_cut_off(tmp_path):
-    (failure,) = replayed("consul-stale-fallback", tmp_path).failures
+def test_a_check_that_falls_back_to_a_stale_read_fails_when_its_node_is_cut_off(result_of):
+    (failure,) = result_of("consul-stale-fallback").failures
     assert (failure.claim, failure.cases) == ("told", ("cluster.isolate.leader",))
 
 
 @pytest.mark.slow
-def test_a_race_is_one_entry(tmp_path):
-    (failure,) = replayed("GetThenDelete", tmp_path).failures
+def test_a_race_is_one_entry(result_of):
+    (failure,) = result_of("GetThenDelete").failures
     assert (failure.claim, failure.request, failure.also) == ("mutual-exclusion", "DEL in release", ())
 
 
@@ -119,16 +110,16 @@ def test_two_holders_fail_whatever_is_waived_or_tolerated(name, claim, at, tmp_p
 
 
 @pytest.mark.parametrize(("name", "row"), [("never-retries", "two faults"), ("never-times-out", "reply stalled")])
-def test_a_case_whose_event_did_not_happen_is_not_held(name, row, tmp_path):
-    result = replayed(name, tmp_path)
+def test_a_case_whose_event_did_not_happen_is_not_held(name, row, result_of):
+    result = result_of(name)
     assert {(one.state, bool(one.reason)) for one in result.cases if one.fault == row} == {("not exercised", True)}
     assert (result.exit_code, result.unexercised) == (0, [row])
     assert msgspec.convert(msgspec.to_builtins(result), type(result)).cases == result.cases
 
 
 @pytest.mark.slow
-def test_cases_that_disturb_one_another_are_judged_alone(tmp_path):
-    result = replayed("dbmutex", tmp_path)
+def test_cases_that_disturb_one_another_are_judged_alone(result_of):
+    result = result_of("dbmutex")
     assert [one.claim for one in result.failures] == ["mutual-exclusion", "available"]
     assert all(name.startswith("client-clock") for part in result.failures[0].parts for name in part.cases)
     assert ({one.name for one in result.reruns if one.disturbed} > {"beside-others"}, result.unconfirmed) == (True, [])

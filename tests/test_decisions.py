@@ -1,0 +1,56 @@
+"""What holds for every recording. These tests share one replay of it, which also asks the second opinion."""
+
+import json
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from fencepost.findings.accepted import Accepted
+from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.locktest.planning import next_cases
+from tests import decisions
+from tests.compatibility.commands import STORED
+from tests.fencepost.diagnosis import checked_entries
+from tests.fencepost.locktest.replay import replayed
+from tests.sampling import first_quick
+
+COMMITTED = decisions.committed()
+#: By release and recording: the IDs that it printed.
+IDS = {path.parent.name: json.loads(path.read_text()) for path in sorted(STORED.glob("*/ids.json"))}
+#: The cases whose violations the releases before 0.4.0 took for an expiry, and so gave no ID. PySyncObj does not sync
+#: its journal, and loses grants in a power cut that are too young to have expired.
+ONCE_EXEMPT = {"pysyncobj": ("cluster.power-",)}
+
+
+def check_released_ids(name, result):
+    for ids in {frozenset(release[name]) for release in IDS.values() if name in release}:
+        parts = Tolerance(accepted={one: Accepted(one, one) for one in ids}).apply(result).parts
+        new = [part for part in parts if not part.tolerated]
+        known = [part for part in new if not all(case.startswith(ONCE_EXEMPT.get(name, ())) for case in part.cases)]
+        assert [(part.id, part.claim, part.cases) for part in known] == [], ids
+        assert len(new) < len(parts)
+
+
+@pytest.mark.parametrize("name", first_quick(decisions.NAMES, 4))
+def test_a_recording_keeps_its_decisions_its_released_ids_and_true_entries(name, result_of):
+    result = result_of(name)
+    changes = decisions.changes(name, COMMITTED.get(name, []), decisions.decided(name, result))
+    assert not changes, "\n".join([*changes, f"If that is intended: make decisions NAMES={name}"])
+    check_released_ids(name, result)
+    checked_entries.check_test(result, Path(result.folder))
+
+
+def test_no_recording_is_lost():
+    assert set(COMMITTED).union(*IDS.values()) == set(decisions.NAMES)
+
+
+@pytest.mark.parametrize("name", first_quick(["checks-existence", "coredis", "mongodb-w1"], 1))
+def test_another_order_of_cases_changes_no_decision(name, result_of, tmp_path):
+    usual, wanted = result_of(name), next_cases._wanted
+    with (
+        mock.patch.object(next_cases, "_wanted", lambda *arguments: wanted(*arguments)[::-1]),
+        mock.patch.object(next_cases, "_longest_first", return_value=0),
+    ):
+        reordered = replayed(name, tmp_path)
+    assert decisions.decided(name, reordered) == decisions.decided(name, usual)
