@@ -82,7 +82,7 @@ class Exchanges:
         fate = self.fates.get(message.index, message)
         received = fate is message or (fate.kind == "delivered" and not (fate.abandoned and message.kind == "reply"))
         result = self.replies.get(message.index, fate) if message.file else fate
-        return result.time if received else None
+        return max(fate.time, result.time) if received else None
 
     def reply(self, request: Record) -> str | None:
         """Return the label of the reply to a request, or None if there was none."""

@@ -6,16 +6,20 @@ Only a panic or an uncaught exception certainly ended it. Any other error is jus
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import NamedTuple
 
-from checker import panics
+from checker import Finding, panics
+from checker.claims import node_exits, recovery
 from checker.history import Event
 from checker.timeline import NANOSECONDS
+from fencepost.diagnosis.first_violations import shown_at
 from fencepost.report import log_lines, node_logs
 from fencepost.run_folder import RunFolder
 
 #: A dying process logs few lines, and for less than a second, after its fatal error.
 LAST_LINES = 6
+_DEAD = re.compile(r"^(\S+) is dead\b.*(?:\n  .*)*", re.MULTILINE)
 _CAUSED_BY = "Caused by: "
 
 
@@ -27,28 +31,37 @@ class Crash(NamedTuple):
     lines: list[node_logs.Line]
 
 
-def of(event: Event, folder: RunFolder | None) -> Crash:
-    """Return the crash that an `exit` event records."""
-    value = event.value or {}
-    name = str(value.get("client") or value.get("node"))
-    how, _, log = str(value.get("says") or f"{name} exited").partition("; ")
+def of(finding: Finding, events: Sequence[Event], folder: RunFolder | None) -> Crash | None:
+    """Return the exit that is a violation, or because of which a readiness probe failed."""
+    if finding.claim == node_exits.CLAIM:
+        for event in reversed(events[: shown_at(finding, events) + 1]):
+            if event.f == node_exits.EXIT and (value := event.value or {}).get("node") == finding.details.node:
+                name = str(value.get("node") or value.get("client"))
+                return _described(name, event.time, str(value.get("says") or f"{name} exited"), folder)
+    if finding.claim == recovery.CLAIM and (dead := _DEAD.search(finding.data.get("error") or "")):
+        return _described(dead[1], events[shown_at(finding, events)].time, dead[0], folder)
+    return None
+
+
+def _described(name: str, time_ns: int, account: str, folder: RunFolder | None) -> Crash:
+    how, _, log = account.partition("; ")
     ending = re.sub(r" \(pid \d+\)", "", how)
     tail = [line.removeprefix("  ") for line in log.split("\n")[1:]]
-    last = node_logs.last_entries(folder, name, event.time, tail)[-LAST_LINES:]
+    last = node_logs.last_entries(folder, name, time_ns, tail)[-LAST_LINES:]
     if panic := panics.dying_message(tail):
-        fatal = next((entry for entry in last if panic in entry.text), node_logs.Entry(event.time, panic))
+        fatal = next((entry for entry in last if panic in entry.text), node_logs.Entry(time_ns, panic))
         sentence = f"{name} crashed: {panic}"
-    elif (error := _last_error([one for one in last if last[-1].time - one.time < NANOSECONDS])) is not None:
-        fatal, sentence = error, f"{name} crashed after logging: {log_lines.message(error.text)}"
+    elif last and not re.search(r"\bSIG|memory", ending):  # a signal leaves no time to log why
+        fatal = _last_error([entry for entry in last if last[-1].time - entry.time < NANOSECONDS])
+        sentence = f"{name} crashed after logging: {log_lines.message(fatal.text)}"
     else:
         return Crash(f"Crashed process: {ending}", ending, [node_logs.Line(name, entry) for entry in reversed(last)])
-    return Crash(sentence, ending, [node_logs.Line(name, entry) for entry in dict.fromkeys((fatal, *reversed(last)))])
+    others = (entry for entry in reversed(last) if entry.text != fatal.text)
+    return Crash(sentence, ending, [node_logs.Line(name, entry) for entry in (fatal, *others)])
 
 
-def _last_error(entries: list[node_logs.Entry]) -> node_logs.Entry | None:
-    """Return the last exception, or the line that first reported its cause; without one, the last error or warning."""
-    last = max(reversed(entries), key=lambda entry: (bool(entry.trace), log_lines.gravity(entry.text)), default=None)
-    if last is None or not (last.trace or log_lines.gravity(last.text)):
-        return None
+def _last_error(entries: list[node_logs.Entry]) -> node_logs.Entry:
+    """Return the last exception, or the line that first reported its cause; without one, the last error or line."""
+    last = max(reversed(entries), key=lambda entry: (bool(entry.trace), log_lines.gravity(entry.text) > 1))
     causes = [frame.removeprefix(_CAUSED_BY) for frame in last.trace if frame.startswith(_CAUSED_BY)]
     return next((entry for entry in entries if causes and causes[-1] in entry.text), last)

@@ -5,26 +5,28 @@ An entry has two sources. Its `Conclusions` come from `diagnosis.conclusions`, a
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
 from checker import Finding
-from checker.claims import node_exits, recovery, semaphore_permits
+from checker.claims import ghost_locks, semaphore_permits
 from checker.faults import unseen_syncs
-from checker.history import NEMESIS, History, Operation
+from checker.history import NEMESIS, OPEN, History, Operation
 from checker.operations import STACK
 from checker.timeline import NANOSECONDS
 from checker.unknown_outcomes import settle
 from cluster.wire.log import Record
 from fencepost import vocabulary
 from fencepost.diagnosis import culprit, facts, mistakes, source_lines
-from fencepost.diagnosis.clusters import Diagnosis, wording
+from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts
-from fencepost.diagnosis.clusters.incident import is_failure
+from fencepost.diagnosis.clusters.incident import is_failure, is_grant
 from fencepost.diagnosis.conclusions import Conclusions
 from fencepost.diagnosis.facts import outage
+from fencepost.diagnosis.facts.fact import clock
 from fencepost.diagnosis.first_violations import has_time, shown_at
 from fencepost.report import bug_entry, crashes, missing_calls, node_logs, phrases, picture_text
 from fencepost.report.bug_entry import BugEntry, Evidence
@@ -73,8 +75,9 @@ def describe(claim: str, found: Conclusions, run: Recorded | None, *, drawn: boo
     if run is not None:
         entry = _with_evidence(entry, found, run, drawn=drawn)
     sentence = entry.sentence.replace(unseen_syncs.CAVEAT, "")
-    if (title := phrases.title(sentence)) != sentence:
-        entry = replace(entry, more=(("Detail", sentence), *entry.more))
+    title, whole = phrases.title(sentence)
+    if whole:
+        entry = replace(entry, more=(("Detail", whole), *entry.more))
     # No title may lose the warning of a false alarm.
     is_doubtful = sentence != entry.sentence or (run is not None and unseen_syncs.CAVEAT in run.finding.message)
     return replace(entry, sentence=title + unseen_syncs.CAVEAT * is_doubtful)
@@ -91,7 +94,14 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
     finding, cluster = run.finding, run.cluster
     needed = missing_calls.needed(finding, run.view)
     blamed = None if found.blame is None else culprit.find(found.blame)
-    suspects = {*needed, *found.suspects, *([blamed.call.index] if blamed and blamed.call else ())}
+    settled = _settled(run)
+    suspects = {
+        *needed,
+        *found.suspects,
+        *(call.index for call in (*_suspects(run, settled), blamed and blamed.call) if call),
+    }
+    if (blame := found.blame) and blame.targeted and (hit := blame.sender(blame.targeted)) and hit.key == finding.key:
+        suspects |= {hit.index} if hit.index < max(needed, default=0) else set()
     seen = facts.of_violation(finding, cluster, run.wire, found.diagnosis, suspects)
     entry = replace(
         entry,
@@ -108,34 +118,39 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
         entry = entry.shown_with(("Limit", f"{cluster.promises.permits} holders"))
     if found.diagnosis is not None and (left := phrases.lease_left(finding)):  # any other sentence has it
         entry = entry.shown_with(("Lease", f"the first holder had {left}, counted from its earliest possible start"))
-    entry = entry.shown_with(*_settled(run, needed), *bug_entry.labelled("Stack", _hung_stack(run)))
+    for call in (call for call in settled if call.index in suspects):
+        effect = (
+            f"took effect by {clock(call.last_time)}, with token {call.token}"
+            if call.outcome == "ok"
+            else "had no effect"
+        )
+        entry = entry.shown_with(
+            ("Note", f"the nodes' log shows that {wording.client(call, cluster)}'s {call.f} {effect}")
+        )
+    entry = entry.shown_with(*bug_entry.labelled("Stack", _hung_stack(run)))
     if drawn and run.wire:
         entry = replace(entry, diagram=picture_text.diagram(entry, run.view, run.wire))
-    if (crash := _crash(run, found.diagnosis)) is not None:
+    if (crash := crashes.of(finding, run.view.events, run.folder)) is not None:
         entry = replace(entry, sentence=crash.sentence).shown_with(("Exit", crash.ending))
     lines = logged(entry, run) if crash is None else crash.lines
     return replace(entry, logs=tuple(line.quoted for line in lines))
 
 
-def _crash(run: Recorded, diagnosis: Diagnosis | None) -> crashes.Crash | None:
-    """Return the exit that is a violation, or after which a node failed its readiness probe."""
-    is_exit = run.finding.claim == node_exits.CLAIM
-    node = diagnosis.node if diagnosis and run.finding.claim == recovery.CLAIM else ""
-    for event in reversed(run.cluster.exits(shown_at(run.finding, run.view.events))):
-        name = (event.value or {}).get("node")
-        if name == (run.finding.details.node if is_exit else node or ""):
-            return crashes.of(event, run.folder)
-    return None
-
-
-def _settled(run: Recorded, proof: Collection[int]) -> Iterator[bug_entry.Row]:
-    """Yield how each unanswered call of a proof ended, if the checker took that from the nodes' own log."""
+def _settled(run: Recorded) -> list[Operation]:
+    """Return the unanswered calls whose outcome the checker took from the nodes' own log, with that outcome."""
     history, options = run.cluster.history, run.view.options
-    if options.settle and options.evidence is not None:
-        for seen, call in zip(history.operations, settle(history, options.evidence).history.operations, strict=True):
-            if call.index in proof and call.outcome != seen.outcome:
-                effect = f"took effect, with token {call.token}" if call.outcome == "ok" else "had no effect"
-                yield "Note", f"the nodes' log shows that {wording.client(call, run.cluster)}'s {call.f} {effect}"
+    if not options.settle or options.evidence is None:
+        return []
+    pairs = zip(history.operations, settle(history, options.evidence).history.operations, strict=True)
+    return [call for seen, call in pairs if call.outcome != seen.outcome]
+
+
+def _suspects(run: Recorded, settled: Sequence[Operation]) -> Iterator[Operation]:
+    """Yield the calls that can have freed the lock or left it held. They are shown, and not blamed."""
+    finding, cluster = run.finding, run.cluster
+    yield from Blame(finding, cluster.history, run.wire, cluster.timeline.clients or OPEN).interventions[-2:]
+    if finding.claim == ghost_locks.CLAIM:
+        yield from [call for call in settled if is_grant(call) and call.key == finding.key][-1:]
 
 
 def _hung_stack(run: Recorded) -> list[str]:

@@ -17,8 +17,8 @@ import msgspec
 
 import checker
 from checker import minimal_counterexample
-from checker.claims import fencing, leases, linearizable, sole_holder
-from checker.claims.catalog import EXCLUSION
+from checker.claims import fencing, leases, linearizable, lost_lock, release_answers, sole_holder
+from checker.claims.catalog import EXCLUSION, OF_ONE_CALL
 from checker.explain import renewals
 from checker.history import HistoryError
 from checker.lock.grant_intervals import calls_by_grant
@@ -29,7 +29,9 @@ from fencepost.report.history_view import HistoryView
 #: The grants nearest to the finding that are tried. Each costs one check of at most that many grants.
 GRANTS_MAX = 40
 #: The claims that a set of calls violates whatever else happened. A lock that is stuck or late is not such a case.
-_CLAIMS = frozenset((*EXCLUSION, linearizable.CLAIM, leases.CLAIM)) - {sole_holder.CLAIM}
+_CLAIMS = frozenset((*EXCLUSION, linearizable.CLAIM, leases.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)) - {
+    sole_holder.CLAIM
+}
 
 
 def needed(finding: Finding, view: HistoryView) -> set[int]:
@@ -83,6 +85,10 @@ def _missing(claim: str, finding: Finding, cited: Collection[int], view: History
     options = replace(view.options, coverage={}, plan=None, evidence=None)
     named = {one.index for one in finding.operations}
 
+    # Added calls may be a violation of their own, which shares a grant with this one.
+    last = max(finding.operations, key=lambda call: call.end or call.index).index
+    wanted = {last} if claim in OF_ONE_CALL else named
+
     def violates(groups: Iterable[Sequence[Operation]]) -> bool:
         calls = [*own, *(one for group in groups for one in group)]
         kept = {event.index: event for one in calls for event in (one.invoke, one.completion) if event is not None}
@@ -93,7 +99,7 @@ def _missing(claim: str, finding: Finding, cited: Collection[int], view: History
         except HistoryError:
             return False
         invalid = (one for one in found if one.verdict is Verdict.INVALID)
-        return any(events[call.index].index in named for one in invalid for call in one.operations)
+        return any(events[call.index].index in wanted for one in invalid for call in one.operations)
 
     if violates(()):
         return set()
@@ -107,12 +113,18 @@ def _missing(claim: str, finding: Finding, cited: Collection[int], view: History
             part = minimal_counterexample.smallest(related, list(cited), several_keys=finding.key is None)
         return {one.index for one in part or ()} - set(cited)
     groups = _nearest_grants(related, named)
-    if not violates(groups):
+    # A call on another lock may show that a fault, which would excuse the violation, had lost its effect.
+    if not violates(groups) and not violates(groups := _nearest_grants(view.operations, named)):
         return set()
     for group in reversed(groups):
         if violates(fewer := [other for other in groups if other is not group]):
             groups = fewer
-    return {one.index for group in groups for one in group} - set(cited)
+    added = [one for group in groups for one in group]
+    end = max(call.end or call.index for call in finding.operations)
+    for late in reversed([one for one in added if end < one.index]):  # such a release cannot undo the violation
+        if violates([rest := [one for one in added if one is not late]]):
+            added = rest
+    return {one.index for one in added} - set(cited)
 
 
 def _nearest_grants(operations: Sequence[Operation], named: Collection[int]) -> list[list[Operation]]:

@@ -186,7 +186,11 @@ def last_entries(folder: RunFolder | None, source: str, exit_ns: int, tail: Sequ
                 timed_log.lines_in(file, timed_log.nearest(file, [exit_ns], (0, exit_ns + STAMP_LAG_NS_MAX), 1 << 17))
             )
             # What follows the tail is from the next process.
-            ends = [place for place, (_, line) in enumerate(near) if line.strip() == lines[-1][1].strip()]
+            ends = [
+                place
+                for place, (_, line) in enumerate(near)
+                if line.strip() and lines[-1][1].rstrip().endswith(line.strip())
+            ]
             lines = near[: ends[-1] + 1] if ends else lines
     return [_entry(min(time, exit_ns), text, frames) for time, text, frames in _with_traces(lines, OPEN)]
 

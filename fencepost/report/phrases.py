@@ -26,10 +26,11 @@ from nemesis.kinds import KILL, POWER_CUT, STOP
 NO_FAULT, NO_TIME = "no fault was active", "at a moment that the history does not show"
 #: A title fits a summary's line after its number. A longer one loses these parts in turn: details, then last clauses.
 TITLE_CHARACTERS_MAX = 96
+_CALLER_DETAILS = r" \((?:thread|token) [^)]*\)"
 _DISPENSABLE = (
     r" failed although [^:]*:(?= raised)",
-    r" \((?:thread|token) [^)]*\)",
-    r"(?:[;.] |,? although |, with |, after ).*",
+    r"(?<= applied) [^,]* ->",
+    r"(?:[;.] |,? although |, (?:with|after|and) ).*",
 )
 #: The claims that are violated when two clients hold one lock.
 _AT_ONCE = frozenset(name for name, claim in CATALOG.items() if claim.at_once)
@@ -52,12 +53,16 @@ def sentence(finding: Finding, view: HistoryView, cluster: Cluster, shown_as: st
     return vocabulary.capitalized(vocabulary.plain(text))
 
 
-def title(sentence: str) -> str:
-    """Return a sentence that fits one line."""
+def title(sentence: str) -> tuple[str, str]:
+    """Return a sentence as one line, and also whole if that line lacks something that `Seen` does not have."""
+    if len(sentence) > TITLE_CHARACTERS_MAX:
+        sentence = re.sub(_CALLER_DETAILS, "", sentence)
+    line = sentence
     for pattern in _DISPENSABLE:
-        if len(sentence) > TITLE_CHARACTERS_MAX:
-            sentence = re.sub(pattern, "", sentence)
-    return log_lines.shortened(sentence, TITLE_CHARACTERS_MAX)
+        if len(line) > TITLE_CHARACTERS_MAX:
+            line = re.sub(pattern, "", line)
+    line = log_lines.shortened(line, TITLE_CHARACTERS_MAX)
+    return line, "" if line == sentence else sentence
 
 
 def overlap(finding: Finding, view: HistoryView) -> tuple[int, int] | None:
@@ -120,12 +125,12 @@ def _of_claim(finding: Finding, view: HistoryView, cluster: Cluster) -> str | No
         return finding.headline.replace(f"key {finding.key!r}", lock, 1)
     if claim == "ghosts":
         return f"No client holds {lock}, but none can acquire it"
-    if claim == "linearizable" and (answer := _last_answer(finding, cluster)):
-        *earlier, last = cited_calls(finding, cluster)
+    if claim == "linearizable" and (calls := cited_calls(finding, cluster)):
+        *earlier, last = calls
         newest = max((call.token or 0 for call in earlier if call.end < last.index and call.key == last.key), default=0)
         if last.f == "inspect" and (last.token or newest) < newest:
             return f"Stale read: {cluster.contact(last) or 'the service'} reported an old holder of {last.key}"
-        return f"Not linearizable: {answer}; {finding.headline}"
+        return f"Not linearizable: {finding.headline}"
     return None
 
 

@@ -13,13 +13,14 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import pairwise
 
 from checker.history import Event, History
 from checker.operations import LOST, Operation
 from checker.timeline import NANOSECONDS
 from cluster.wire.log import Record
 from fencepost import vocabulary
-from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters import story_steps, wording
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.incident import is_failure
 from fencepost.diagnosis.facts import call_words
@@ -145,6 +146,8 @@ class _Scene:
         order = (*self.wrong[-1:], *self._entry.cited, *reversed(self.numbers), *self.wrong, *self._calls)
         calls = (self._calls[index] for index in order if index in self._calls)
         clients = list(dict.fromkeys(self._view.timeline.client(call.process) for call in calls))
+        shown = {index for evidence in self._entry.evidence for index in evidence.requests}
+        clients += sorted({_sender(record) for record in self._wire if record.index in shown} - {*clients})
         return sorted(clients if len(clients) <= CLIENTS_MAX + 1 else clients[:CLIENTS_MAX])
 
     def _lane_of(self, client: int) -> str:
@@ -201,6 +204,7 @@ class _Scene:
     def _call(self, call: Operation) -> Mark:
         cluster, step, is_wrong = self._cluster, self.numbers.get(call.index), call.index in self.wrong
         is_answered = call.completion is not None and call.last_time <= self._end + ROUNDING_NS
+        has_outlived_node = story_steps.sent_ns(call, cluster.contact(call), cluster) < call.last_time
         text = ""
         if step is not None or call.index in self.wrong[-1:]:
             asked = ("check" if call.f == LOST else call.f) + f" {call.key}" * self._names_keys
@@ -214,7 +218,7 @@ class _Scene:
             call.index,
             text,
             step,
-            peer=cluster.contact(call) if text and cluster.pinned and not self._wire else None,
+            peer=cluster.contact(call) if text and cluster.pinned and not (self._wire or has_outlived_node) else None,
             wrong=is_wrong,
             proof=is_wrong or call.index in self._entry.cited,
             disturbed=is_answered and is_failure(call),
@@ -241,7 +245,7 @@ class _Scene:
                 if step
                 else _decisive(sent, [*filter(is_blamed, sent), *filter(words.was_hit, sent)])
             ):
-                client = self._lane_of(int(request.client.rpartition("-")[2]))
+                client = self._lane_of(_sender(request))
                 text = _short(vocabulary.plain(words.described([request])).replace("->", "→"))
                 mark = Mark(Kind.REQUEST, request.node, request.time, arrival(request), request.index, text, step)
                 yield replace(mark, peer=client, disturbed=words.was_hit(request), blamed=is_blamed(request))
@@ -273,11 +277,17 @@ class _Scene:
         return next((str(subject) for subject in subjects if subject in self._names), OTHER_EVENTS)
 
 
+def _sender(request: Record) -> int:
+    return int(request.client.rpartition("-")[2])
+
+
 def _decisive(sent: Sequence[Record], notable: Sequence[Record]) -> list[Record]:
-    """Return the first `notable` requests, and the last request of each kind."""
+    """Return the first `notable` requests with the one before each, and the last request of each kind."""
+    first = notable[:REQUESTS_PER_STEP_MAX]
+    before = (one for one, following in pairwise(sent) if following in first)
     last = {request.label: request for request in sent}.values()
     latest = sorted(last, key=lambda request: request.index)[-REQUESTS_PER_STEP_MAX:]
-    return list(dict.fromkeys([*notable[:REQUESTS_PER_STEP_MAX], *latest]))
+    return list(dict.fromkeys([*first, *before, *latest]))
 
 
 def _held(grant: Grant, clock_error: float) -> Iterator[tuple[int, int, bool]]:

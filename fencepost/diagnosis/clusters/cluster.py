@@ -122,10 +122,12 @@ class Cluster:
         A node goes down at some time between the fault's start and its verification, and so after its last answer.
         """
         verified = self._injected.get(fault.id) or fault.start
-        answered = (call for call in self.history.operations if fault.start < call.end < verified and is_answered(call))
+        begun = (call for call in self.history.operations if call.index < verified)
+        answered = (call for call in begun if fault.start < call.end < (fault.healing or OPEN) and is_answered(call))
         stopped = set(fault.targets) if restarts(fault) else self.down([fault])
         own = (call for call in answered if stopped & {call.node, self.server(call)})
-        return max((call.last_time + 1 for call in own), default=round(fault.start_s * NANOSECONDS))
+        last_ns = max((call.last_time + 1 for call in own), default=round(fault.start_s * NANOSECONDS))
+        return min(last_ns, round(self.seconds(verified) * NANOSECONDS))
 
     def throughout(self, call: Operation) -> list[Fault]:
         """Return the faults that were in effect from the start of a call to its end.

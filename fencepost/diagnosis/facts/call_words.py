@@ -60,6 +60,8 @@ def _ignores_lease(cluster: Cluster) -> bool:
 
 def _options(call: Operation, cluster: Cluster) -> Iterator[str]:
     value = call.value
+    if call.end == call.index:
+        yield "in a callback"
     if is_shared(call):
         yield "in shared mode"
     if call.f not in ("acquire", "inspect", "read") and call.token is not None:

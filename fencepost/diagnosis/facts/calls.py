@@ -183,7 +183,7 @@ class _Lines:
             text += f"; called at {clock(first.invoke.time)}"
         if cluster.is_carried_over(first):
             text += "; in an earlier period"
-        if time_ns < first.last_time and not self._is_pending(first):
+        if clock(time_ns) != clock(first.last_time) and not self._is_pending(first):
             text += f"; the reply arrives at {clock(first.last_time)}"
         if sent := self._requests.of(first):
             text += f" [{self._requests.described(sent)}]"

@@ -21,6 +21,7 @@ from fencepost.report.bug_entry import BugEntry, replay_command
 from fencepost.report.descriptions import Recorded, describe
 from fencepost.report.history_view import HistoryView
 from fencepost.results.lock_test import BASICS, Failure, LockTestResult
+from fencepost.results.signature import NO_FAULT
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.vocabulary import plain
@@ -53,6 +54,8 @@ def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) 
 
 def when(failure: Failure) -> str:
     """Return the faults that led to a failure, or else what its case tried."""
+    if failure.trigger is not None and failure.trigger.situation == NO_FAULT:  # it may precede what its case is about
+        return f"no fault is needed (case: {plain(failure.title)})"
     return (failure.diagnosis and failure.diagnosis.when) or plain(failure.title)
 
 

@@ -36,7 +36,7 @@ from fencepost.terminal_escaping import escape_controls
 SCENARIO_LINES_MAX = 40
 MESSAGE_LINES_MAX = 12
 #: A title names the faults if that takes no more than this.
-WHEN_CHARACTERS_MAX = 90
+WHEN_CHARACTERS_MAX = 60
 #: The checks whose messages have the nodes' own logs, or a proof that no order of the calls is possible.
 _WITH_REASONING = (replica_digests.CLAIM, linearizable.CLAIM, leases.CLAIM)
 _INDEXES = re.compile(r"\[\d+(-\d+)?]")

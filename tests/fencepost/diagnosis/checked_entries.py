@@ -47,12 +47,13 @@ def _check(entry, folder, cited, title=None):
     assert entry.steps or not cited
     stored, history, run = StoredRun(folder), checker.read(folder.history), raw_run(folder, cited)
     run.settled = {
-        call.index: (call.outcome, call.token) for call in proofs.settled(history, stored.options).operations
+        call.index: (call.outcome, call.token, call.last_time / 1e9)
+        for call in proofs.settled(history, stored.options).operations
     }
     assert len(entry.sentence.removesuffix(CAVEAT)) <= bug_entry.WIDTH
     proofs.check(entry, history, stored.options, stored.wire)
     fact_check.check(msgspec.to_builtins(entry), run, title)
-    view = HistoryView.of(history.events, stored.diagnosis_options)
+    view = HistoryView.of(history.events, stored.drawing_options)
     if (shown := picture.of(entry.brief, view, stored.wire)) is not None:
         fact_check.check_picture(msgspec.to_builtins(shown), msgspec.to_builtins(entry.brief), run)
 

@@ -2,8 +2,6 @@
 
 from dataclasses import replace
 
-from msgspec import structs
-
 import checker
 from checker.claims import replica_digests
 from checker.lock.grant_intervals import calls_by_grant
@@ -36,19 +34,17 @@ def check(entry, history, options, wire=()):
     own = {call.index for of_key in uses for grant in proof for call in of_key.get(grant, ())}
     for calls in (proof, proof | own):
         findings = judging.judge(_only(calls, history, options), rules, wire, parts=False).claims[entry.claim].findings
-        again = (finding for finding in findings if finding.verdict is checker.Verdict.INVALID)
+        again = [finding for finding in findings if finding.verdict is checker.Verdict.INVALID]
         cited = {call.index for finding in again for call in finding.operations}
-        assert cited.intersection(entry.cited), f"the calls {sorted(calls)} do not prove: {entry.sentence}"
+        cited.update(*(finding.details.renewals for finding in again))
+        assert cited.intersection(entry.wrong), f"the calls {sorted(calls)} do not prove: {entry.sentence}"
 
 
 def _only(calls, history, options):
     """Return the history with all faults and these calls. Other calls become notes, so that positions stay."""
     events = list(history.events)
-    for seen, call in zip(history.operations, settled(history, options).operations, strict=True):
-        if call.index not in calls:
-            for event in filter(None, (seen.invoke, seen.completion)):
-                events[event.index] = checker.Event(event.index, event.time, "nemesis", "info", "omitted")
-        elif call.outcome != seen.outcome and seen.completion is not None:
-            result = {"value": {"token": call.token}, "error": None} if call.outcome == "ok" else {"error": "no-leader"}
-            events[seen.completion.index] = structs.replace(seen.completion, type=call.outcome, **result)
-    return checker.History.of(events)
+    for call in (call for call in history.operations if call.index not in calls):
+        for event in filter(None, (call.invoke, call.completion)):
+            events[event.index] = checker.Event(event.index, event.time, "nemesis", "info", "omitted")
+    kept = [call for call in settled(history, options).operations if call.index in calls]
+    return checker.History(events, kept, {one.key: [call for call in kept if call.key == one.key] for one in kept})

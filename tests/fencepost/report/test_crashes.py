@@ -43,5 +43,5 @@ def test_the_fatal_error_leads(name, tmp_path):
 
 
 def test_an_old_error_is_not_taken_for_the_fatal_one(tmp_path):
-    sentence = entry_of(["INFO serving"], RunFolder(tmp_path)).sentence
-    assert ("code 1" in sentence, "long ago" in sentence) == (True, False)
+    sentence = entry_of(["cannot open the journal"], RunFolder(tmp_path)).sentence
+    assert ("journal" in sentence, "long ago" in sentence) == (True, False)

@@ -35,7 +35,7 @@ def check(entry, run, title=None):
         assert all(any(one.startswith(word) for one in words) for word in re.findall(r"\w+", title_words)), title_words
     for row in ("cause", "seen") if detail else ("sentence", "cause", "seen"):
         reader.read(entry.get(row, ""))
-    if title and entry["when"] == title:
+    if title and entry["when"] in (title, f"no fault is needed (case: {title})"):
         clusters.check_title(title, run)
         requests.check_title(title, run)
     else:
@@ -80,7 +80,11 @@ def _logs(lines, run):
         # A stack trace has the time of its first line.
         at_once = (words for at, words in _logged(run, source) if 0 <= at - float(time) < READ_LAG_S)
         # A process has logged its last lines by its exit, whenever they were read.
-        exits = (value(one)["says"] + run.logs.get(source, "") for one in run.of("exit") if is_at(time, one))
+        exits = (
+            str(value(one)).replace("\\n", " ") + run.logs.get(source, "")
+            for one in run.of("exit") + run.of("ready")
+            if is_at(time, one)
+        )
         original = " ".join((*at_once, *exits)).lower()
         assert all(quotes(word, original) for word in re.findall(r"\w+", text.lower())), line
         assert float(time) <= run.shown_s + (READ_LAG_S if is_late else ROUNDING_S), f"after the violation: {line}"

@@ -197,6 +197,7 @@ def _overtaken(run, later):
 
 def _crashed(run, name, text):
     exits = (one["says"] for one in map(value, run.of("exit")) if name in (one.get("node"), one.get("client")))
+    exits = [*exits, *(one for probe in run.of("ready") if f"{name} is dead" in (one := value(probe).get("error", "")))]
     return any(all(quotes(part, says + run.logs.get(name, "")) for part in text.split(": ")) for says in exits)
 
 
@@ -213,9 +214,12 @@ def _stale_read(run, node):
     return run.node(read) == node and max(tokens) > run.token(read)
 
 
-def _was_settled(run, client, noun, token):
+def _was_settled(run, client, noun, time, token):
     endings = (run.settled[call] for call in run.made(noun, client) if run.last(call)["type"] in ("info", "invoke"))
-    return any(ending == ("ok", int(token)) if token else ending[0] == "fail" for ending in endings)
+    return any(
+        ending[:2] == ("ok", int(token)) and lasts(time, ending[2]) if token else ending[0] == "fail"
+        for ending in endings
+    )
 
 
 def _step(run, name):
@@ -328,9 +332,11 @@ CLAUSES = {
     ),
     "which left the lock held": that(_is_last_word),
     r"(\S+) crashed(?: after logging)?: (.+)": _crashed,
-    r"(\S+) ((?:exited with|was killed by) .+)": _crashed,
+    r"(\S+) ((?:exited with|was killed by) .+|is dead)": _crashed,
     # One call
-    r"the nodes' log shows that {client}'s {call} (?:had no effect|took effect, with token (\d+))": _was_settled,
+    r"the nodes' log shows that {client}'s {call} (?:had no effect|took effect by {time}, with token (\d+))": (
+        _was_settled
+    ),
     "(?:answered |did the last I/O of |was the last line of )?{client}'s {call}( of another lock)?": _named,
     "did the last I/O of {client}'s (release in a forked child)": _of_process,
     "was cancelled in {client}'s {call}": _was_cancelled,
@@ -346,6 +352,7 @@ CLAUSES = {
         lambda run, call, length: _raised(run, call, "raised") and lasts(length, run.took_s(call))
     ),
     r"(?:the last error: )?(raised .+?)(?=, after .* got the reply|; \S+ was not executed|$)": that(_raised),
+    r"it got an error \((.+)\)": that(_raised),
     "had not returned": that(lambda run, call: _raised(run, call, "no answer")),
     "(gave up)": that(_raised),
     "(?:the result )?was refused": that(lambda run, call: run.last(call)["type"] == "fail"),

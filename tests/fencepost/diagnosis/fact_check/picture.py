@@ -120,7 +120,8 @@ def _leader(mark, start_s, end_s, run, _):
     seen = run.events[mark["index"]]
     assert (seen["f"], value(seen)["node"]) == ("leader", mark["lane"])
     # An election that an answer proves may be dated before the poll that noticed it.
-    assert seconds(seen) - (MONITOR_LAG_S if seconds(seen) > run.shown_s else ROUNDING_S) < start_s
+    is_at_answer = any(run.end_s(call) == start_s and run.last(call)["type"] != "info" for call in run.on_lock)
+    assert seconds(seen) - (MONITOR_LAG_S if seconds(seen) > run.shown_s or is_at_answer else ROUNDING_S) < start_s
     assert all(int(term) == value(seen)["term"] for term in re.findall(r"term (\d+)", mark["text"]))
     later = (one for one in run.of("leader") if seen["index"] < one["index"] and value(one).get("node"))
     successors = (one for one in later if value(one).get("term") != value(seen).get("term"))

@@ -51,7 +51,7 @@ class Run:
                 self.ends[running.pop(caller)] = event
             else:  # a library's notice of a loss
                 self.ends[event["index"]] = event | {"type": "ok"}
-        #: The outcome and token of each call, by `lockd`'s own log.
+        #: The outcome, token and last time of each call, by `lockd`'s own log.
         self.settled = {}
         self.cited = sorted(cited)
         self.shown = max((self.last(call)["index"] for call in cited), default=len(events))
@@ -172,7 +172,7 @@ class Run:
     def arrival_s(self, message):
         """Return when a request or a reply arrived; infinity if it never did."""
         if message and message.get("file") and not self.sequel(message, "rejected") and self.sequel(message, "reply"):
-            return seconds(self.sequel(message, "reply"))
+            return max(seconds(self.sequel(message, "reply")), seconds(self.sequel(message, "delivered") or message))
         if delivered := self.sequel(message, "delivered"):
             return seconds(delivered)
         is_lost = not message or any(self.sequel(message, kind) for kind in ("held", "dropped", "rejected"))
