@@ -113,8 +113,7 @@ def _missing(claim: str, finding: Finding, cited: Collection[int], view: History
             part = minimal_counterexample.smallest(related, list(cited), several_keys=finding.key is None)
         return {one.index for one in part or ()} - set(cited)
     groups = _nearest_grants(related, named)
-    # A call on another lock may show that a fault, which would excuse the violation, had lost its effect.
-    if not violates(groups) and not violates(groups := _nearest_grants(view.operations, named)):
+    if not violates(groups):
         return set()
     for group in reversed(groups):
         if violates(fewer := [other for other in groups if other is not group]):
@@ -131,6 +130,9 @@ def _nearest_grants(operations: Sequence[Operation], named: Collection[int]) -> 
     """Return the calls of each grant near the positions in `named`, and each call of no known grant, nearest first."""
     used = calls_by_grant(operations)
     of_grants = {one.index for calls in used.values() for one in calls}
-    first = [one for one in operations if one.index not in of_grants and one.outcome != "fail"]
+    first = [one for one in operations if one.index not in of_grants]
     first.sort(key=lambda one: min(abs(end - index) for index in named for end in (one.index, one.end)))
-    return [[one, *used.get(one.index, ())] for one in first[:GRANTS_MAX]]
+    # A refusal shows that a grant had outlived a stall, which would excuse its loss. It must not crowd grants out.
+    refusals = [one for one in first[:GRANTS_MAX] if one.outcome == "fail"]
+    grants = [one for one in first if one.outcome != "fail"][:GRANTS_MAX]
+    return [[one, *used.get(one.index, ())] for one in (*grants, *refusals)]
