@@ -69,7 +69,7 @@ class AuditedRun:
             yield "a run had availability problems"
         if self.planted:
             return
-        if not self.tied:
+        if not self.tied and self.entry.status in (Status.PASSED, Status.VIOLATION):
             differences = self.entry.folder and RunFolder(self.entry.folder).section("hosts").get("differences")
             yield "other code than --subject was tested" + (f" ({differences})" if differences else "")
         if self.open_bug:
@@ -161,9 +161,9 @@ class Assessment:
 
     def _outcome(self) -> str:
         if claims := [bug.claim for bug in self.result.all_bugs if not bug.tolerated]:
-            return f"showed a violation ({vocabulary.bug(min(claims, key=worst_first))})"
+            return f"showed a violation: {vocabulary.bug(min(claims, key=worst_first))}"
         if self.value == FAILED:
-            return f"has incomplete evidence ({self.suite.gaps[0]})"
+            return f"has incomplete evidence: {self.suite.gaps[0]}"
         if warnings := dict.fromkeys(gap.reason for gap in self.result.blocking):
             return f"needs a review: {'; '.join(warnings)}"
         return "showed no violation"

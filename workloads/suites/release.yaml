@@ -1,6 +1,6 @@
 suite: release
 description: >-
-  An audit of lockd's Docker image in about four minutes: kills, partitions, pauses, power failures, clock jumps and
+  An audit of lockd's Docker image in a few minutes: kills, partitions, pauses, power failures, clock jumps and
   queues of waiters, and a deliberate bug that must be found.
 scenarios:
   - {scenario: mutex-kills, place: docker}
