@@ -53,6 +53,8 @@ class Clues:
     ending: Hashable = None
     #: Whether a search showed it on a cluster that had had no fault.
     load_alone: bool = False
+    #: Whether it was complete before the fault of its case began.
+    precedes_fault: bool = False
     #: Whether it showed without a fault, in free contention, or in code that seldom runs.
     faultless: bool = False
     in_contention: bool = False
@@ -82,6 +84,10 @@ class Clues:
     @property
     def is_basic_check(self) -> bool:
         return not self.runs
+
+    @property
+    def shows_without_fault(self) -> bool:
+        return self.faultless or self.precedes_fault
 
     @property
     def is_exit(self) -> bool:
@@ -121,6 +127,16 @@ def _shares_a_mark(bug: Known, new: Clues) -> bool:
     return share_a_mark([mark for known in bug for mark in known.marks], new.marks)
 
 
+def _needs_its_fault(bug: Known, new: Clues) -> bool:
+    """The bug needs no fault, but this lock of a cluster has been unsafe only after one."""
+    first = bug[0]
+    if not (first.shows_without_fault and new.fault and _is_unsafe_server(new)) or new.shows_without_fault:
+        return False
+    if first.mistake in mistakes.OF_DESIGN:  # a fault may only have given it the time to show
+        return False
+    return not any(known.shows_without_fault and known.cause == new.cause for known in bug)
+
+
 def _is_same_lost_write(bug: Known, new: Clues) -> bool:
     """One fault of a cluster makes it unsafe. Which checks and calls notice a lost write depends on what comes next."""
     if new.fault is None or not _is_unsafe_server(new):
@@ -158,6 +174,8 @@ def _repeats_a_symptom(bug: Known, new: Clues) -> bool:
 def _same_symptom(known: Clues, new: Clues) -> bool:
     if known.raised and new.raised:
         return known.raised == new.raised
+    if is_safety(new.claim) and needs_other_faults(known.marks, new.marks):  # any lost write can end so
+        return False
     return new.late is None and not new.faultless and known.kind == new.kind
 
 
@@ -259,6 +277,7 @@ WITHIN_A_TEST: tuple[tuple[Rule, bool], ...] = (
     (_ends_differently, DIFFERENT),
     (_only_one_needs_a_fault, DIFFERENT),
     (_shares_a_mark, SAME),
+    (_needs_its_fault, DIFFERENT),
     (_is_same_lost_write, SAME),
     (_has_different_location, DIFFERENT),
     (_repeats_a_symptom, SAME),

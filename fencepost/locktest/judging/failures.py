@@ -246,6 +246,7 @@ def _clues(failure: Failure, cause: Cause, *, faultless: bool) -> Clues:
         fault=(cause.fault, cause.circumstance) if cause.fault else None,
         ending=(cause.ending, cause.panic) if cause.ending else None,
         load_alone=cause.circumstance == root_causes.BEFORE_ANY_FAULT,
+        precedes_fault=cause.circumstance == root_causes.BEFORE_THE_FAULT,
         in_contention=cause.origin == CONTENTION,
         in_rare_code=cause.origin.startswith(RARE),
         late=cause.late,

@@ -1,10 +1,11 @@
-"""A client's mistake that one server shows without a fault is not reported again for a cluster."""
+"""Which failures of a cluster a bug that needs no fault explains."""
 
 from dataclasses import replace
 
 import pytest
 
 from fencepost.diagnosis.mistakes import NO_HEARTBEAT
+from fencepost.results.bug_marks import Basis, Mark
 from fencepost.results.same_bug import Clues, within_a_test
 
 DENIED = Clues("answers", "hold", runs=frozenset("a"), faultless=True, call="release", kind="denied")
@@ -21,3 +22,26 @@ def test_the_same_violation_on_a_cluster_joins_the_entry_that_names_the_mistake(
 )
 def test_any_other_violation_gets_its_own_entry(mistake, change):
     assert within_a_test([[replace(DENIED, mistake=mistake)]], replace(ON_CLUSTER, **change)) is None
+
+
+RENEWAL = Clues("mutual-exclusion", "at-expiry", runs=frozenset("a"), faultless=True, kind="overlap")
+
+
+def after(fault, weakness, claim="mutual-exclusion"):
+    marks = (Mark(Basis.WEAKNESS, weakness, f"{claim}: held"),)
+    return Clues(claim, (claim, "held"), marks, frozenset([fault]), fault=(fault, "leader"), kind="overlap")
+
+
+def test_a_lock_that_is_safe_without_its_fault_has_another_bug():
+    stopped = after("stop", "an outage")
+    calm = replace(stopped, fault=("no-fault", ""), faultless=True, marks=())
+    assert within_a_test([[RENEWAL]], stopped) is None
+    assert within_a_test([[RENEWAL, replace(calm, cause="another lock")]], stopped) is None
+    assert within_a_test([[RENEWAL, calm]], stopped) == 0
+    assert within_a_test([[RENEWAL]], replace(stopped, precedes_fault=True)) == 0
+
+
+@pytest.mark.parametrize(("weakness", "entry"), [("a restart of several nodes", None), ("an outage", 0)])
+def test_a_stale_token_under_another_class_of_fault_is_another_bug(weakness, entry):
+    bug = [after("stop", "an outage"), after("stop", "an outage", "fencing")]
+    assert within_a_test([bug], after("kill", weakness, "fencing")) == entry
