@@ -185,14 +185,6 @@ class Blame(Exchanges):
             ends[self.client(call)] = end_of(call) + call.lease_ns if call.lease_ns else OPEN
         return found
 
-    @property
-    def outwaited_lease(self) -> bool:
-        """Whether the overlap would be none if a fixed lease counted from the start of its acquire."""
-        if self.overlap is None or self.details.endless or self.details.renewals:
-            return False
-        holder, rival = self.overlap
-        return holder.lease_ns is not None and start_of(holder) + holder.lease_ns < self.decided(rival)
-
     @cached_property
     def spent_wait(self) -> Operation | None:
         """The grant that ended one lease after its acquire began to wait, rather than after it got the lock."""

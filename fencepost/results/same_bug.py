@@ -55,10 +55,9 @@ class Clues:
     load_alone: bool = False
     #: Whether it was complete before the fault of its case began.
     precedes_fault: bool = False
-    #: Whether it showed without a fault, in free contention, or in code that seldom runs.
+    #: Whether it showed without a fault, or in free contention.
     faultless: bool = False
     in_contention: bool = False
-    in_rare_code: bool = False
 
     #: The call and the requests at fault. `late` is True if the request was delayed, and False if it failed.
     call: str | None = None
@@ -78,8 +77,6 @@ class Clues:
     step: str | None = None
     raised: str | None = None
     hangs: bool = False
-    short_lease: bool = False
-    outwaited_lease: bool = False
 
     @property
     def is_basic_check(self) -> bool:
@@ -93,23 +90,11 @@ class Clues:
     def is_exit(self) -> bool:
         return self.claim in OF_NODES and not self.is_basic_check
 
-    @property
-    def is_race(self) -> bool:
-        return bool(self.late) and is_safety(self.claim)
-
 
 #: The failures of one bug, the most serious first.
 Known = Sequence[Clues]
 #: A rule compares a bug with a new failure. Its docstring says when it applies.
 Rule = Callable[[Known, Clues], bool]
-
-
-def _is_another_race(bug: Known, new: Clues) -> bool:
-    """Rarely run code is unsafe at a delayed request that has no part in the bug's own races."""
-    races = [known for known in bug if known.is_race]
-    if not (races and new.is_race and new.in_rare_code):
-        return False
-    return all(race.requests.isdisjoint(new.requests) for race in races)
 
 
 def _ends_differently(bug: Known, new: Clues) -> bool:
@@ -216,14 +201,6 @@ def _needs_the_same_change(bug: Known, new: Clues) -> bool:
     return first.telling_line is not None and first.telling_line == new.telling_line and first.claim == new.claim
 
 
-def _has_same_short_lease(bug: Known, new: Clues) -> bool:
-    """Both leases ended early. A lease that ran out during a wait counts once one failure proves that mistake."""
-    first = bug[0]
-    if first.short_lease and new.short_lease:
-        return True
-    return _mistakes(first, new) == [mistakes.SPENT_WAIT] and first.outwaited_lease and new.outwaited_lease
-
-
 def _is_a_consequence(bug: Known, new: Clues) -> bool:
     """The bug's own runs violate this other claim too, and no request is to blame for that."""
     first = bug[0]
@@ -273,7 +250,6 @@ def _mistakes(first: Clues, new: Clues) -> list[str]:
 SAME, DIFFERENT = True, False
 #: The first rule that applies decides. If none does, the bugs are different.
 WITHIN_A_TEST: tuple[tuple[Rule, bool], ...] = (
-    (_is_another_race, DIFFERENT),
     (_ends_differently, DIFFERENT),
     (_only_one_needs_a_fault, DIFFERENT),
     (_shares_a_mark, SAME),
@@ -286,7 +262,6 @@ WITHIN_A_TEST: tuple[tuple[Rule, bool], ...] = (
     (_has_same_cause, SAME),
     (_is_another_mistake, DIFFERENT),
     (_needs_the_same_change, SAME),
-    (_has_same_short_lease, SAME),
     (_is_a_consequence, SAME),
     (_has_same_shape, SAME),
     (_needs_no_fault, SAME),

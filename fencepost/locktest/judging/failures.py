@@ -20,7 +20,7 @@ from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.client_traces import Traces
 from fencepost.diagnosis.conclusions import conclude
 from fencepost.diagnosis.first_violations import in_order
-from fencepost.locktest.cases.baseline_cases import NO_FAULT, RARE
+from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.judging import confirmation, failure_marks, root_causes, symptoms, triggers
@@ -248,7 +248,6 @@ def _clues(failure: Failure, cause: Cause, *, faultless: bool) -> Clues:
         load_alone=cause.circumstance == root_causes.BEFORE_ANY_FAULT,
         precedes_fault=cause.circumstance == root_causes.BEFORE_THE_FAULT,
         in_contention=cause.origin == CONTENTION,
-        in_rare_code=cause.origin.startswith(RARE),
         late=cause.late,
         line=None if failure.source is None else failure.source.frames[0],
         mistake=None if failure.mistake is None else failure.mistake.name,
@@ -269,6 +268,4 @@ def _with_run_clues(clues: Clues, runs: Sequence[Run], blame: Blame) -> Clues:
         step=blame.cited[-1].value.get(STEP) if blame.cited else None,
         raised=None if slow else next((message_kind(error) for error in errors if error), None),
         hangs=symptoms.is_hang(blame.finding),
-        short_lease=blame.short_lease is not None,
-        outwaited_lease=blame.outwaited_lease,
     )
