@@ -43,6 +43,8 @@ class Mode:
 _OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE
 #: Measures a failover. Its cuts outlast the lease, while holders renew and check.
 FAILOVERS = Mode(kinds.FAILOVERS, 5, _OUTAGES, brief_lease=True)
+#: Shows whether locks are stored at all. A lap takes minutes to reach `CRASHES`.
+RESTART = Mode(kinds.ALL_NODES, 5, (kinds.KILL,), rate=50)
 CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
 EPOCHS = Mode(
     kinds.MIXED,

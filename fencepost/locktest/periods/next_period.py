@@ -1,7 +1,7 @@
 """Chooses a cluster's next period. A new kind of period is a method of `Chooser`, and a scenario in `periods`.
 
 1. The search begins with a brief period without faults, to see that the lock works at all.
-2. Until a failover has been measured, a period has only whole failovers.
+2. Until a failover has been measured, a period has only whole failovers. One brief period then crashes all nodes.
 3. Then the periods follow the laps of `modes`. One with expiries has few epochs, so it may need a second try.
 4. After a period with a short lease, one without faults demands the keys that were abandoned.
 """
@@ -25,7 +25,7 @@ from fencepost.locktest.periods.bounds import Measurements
 from fencepost.locktest.periods.modes import Mode
 from fencepost.locktest.periods.situation_counts import SituationCounts
 from fencepost.scenario import Scenario
-from nemesis.kinds import RANDOM
+from nemesis.kinds import KILL, RANDOM
 from nemesis.walk.moves import outages
 
 #: The row of the periods with faults in the table of guarantees.
@@ -78,6 +78,7 @@ class Chooser:
         promises = plan.subject.promises
         #: Whether an abandoned key must become free. A semaphore with one permit less would still grant the others.
         self._expires = promises.lease != "never" and promises.permits == 1 and availability.CLAIM in plan.base.checks
+        self._owes_restart = "restart" in promises.survives and not replays
         self._has_shown_expiry = False
         self._has_stuck_key = False
         self._has_repeated_expiries = False
@@ -121,6 +122,9 @@ class Chooser:
             return self._suspect
         if outages(cluster.kinds) and not self.measurements.has_failover:
             return modes.FAILOVERS
+        if self._owes_restart and KILL in cluster.kinds:
+            self._owes_restart = False
+            return modes.RESTART
         if cluster.mode == modes.EXPIRIES and self._situations.lacks_expiries and not self._has_repeated_expiries:
             self._has_repeated_expiries = True
             return modes.EXPIRIES

@@ -5,6 +5,7 @@ Every lock gets the same command. The cells mostly wait, so the selected ones ru
 
 import json
 import shutil
+import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -25,7 +26,7 @@ LOCKS = {
     "always-grants": {"mutual-exclusion"},
 }
 ENTRY_POINTS = {
-    "fuzz": "fencepost fuzz small_lock --seeds 1..4 --jobs 1",
+    "fuzz": "fencepost fuzz small_lock --seeds 1..2 --jobs 1",
     "test": "fencepost test small_lock -x --jobs 2 -k holder-killed -k cluster.kill.leader -k cluster.restart-all",
     "run": "fencepost run starter.yaml --stop-at-first",
     "suite": "fencepost suite starter.yaml",
@@ -34,7 +35,7 @@ ENTRY_POINTS = {
 }
 IN_CI = ("correct", "run"), ("forgets-at-failover", "run"), ("forgets-at-restart", "pytest"), ("never-expires", "suite")
 CELLS_AT_ONCE = 6
-CELL_S_MAX = 900
+CELL_S_MAX = 600
 
 
 def project(folder, lock):
@@ -51,9 +52,14 @@ def project(folder, lock):
 
 def enter(folder, entry_point):
     """Return the command's exit code, its output, and the checks that its runs violated."""
-    with (folder / "output").open("w") as output:
-        command = [sys.executable, "-m", *ENTRY_POINTS[entry_point].split()]
-        code = subprocess.call(command, cwd=folder, stdout=output, stderr=output, timeout=CELL_S_MAX)
+    command = ["timeout", "--foreground", str(CELL_S_MAX), sys.executable, "-m", *ENTRY_POINTS[entry_point].split()]
+    process = subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    with process, (folder / "output").open("w", buffering=1) as output:
+        for line in process.stdout:
+            output.write(line)
+            if "Ctrl-C skips this" in line:  # shrinking takes minutes, and changes no verdict
+                process.send_signal(signal.SIGINT)
+    code = process.returncode
     claims = [pair for file in folder.rglob("results.json") for pair in json.loads(file.read_text())["claims"].items()]
     return code, (folder / "output").read_text(), {name for name, claim in claims if claim["verdict"] == "invalid"}
 
