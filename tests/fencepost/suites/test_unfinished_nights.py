@@ -21,10 +21,13 @@ from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.periods.searcher import Searcher
 from fencepost.locktest.results import summary as test_summary
 from fencepost.replays.reduction import failed_drafts
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results import source_line_rerun
 from fencepost.store import disk_space, layout
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.findings_update import conclude
+from fencepost.suites.journal import Journal
+from tests.compatibility.commands import unpack
 from tests.fencepost.findings.filed_failures import failure, replayed  # noqa: F401
 from tests.fencepost.locktest.periods import model_defects as models
 from tests.fencepost.locktest.periods.scripted_search import adapter
@@ -204,3 +207,12 @@ def test_the_record_of_a_reduction_reaches_the_next_night(search, tmp_path, monk
     for _ in range(2):
         search(models.ElectionRepeatsTokens, tmp_path / "store")
     assert found == [False, True]
+
+
+def test_a_journal_that_names_copies_of_failures_is_resumed_with_their_test(tmp_path):
+    (file,) = unpack("0cff1da4", tmp_path).glob("tested/**/journal.jsonl")
+    header, *runs, _ = file.read_text().splitlines()
+    file.write_text("\n".join([header, *runs, *runs]))
+    (done,) = Journal.resume(file.parents[3], file.parents[1].name).done
+    assert RunFolder(done.entry.folder).test.is_file()
+    assert concluded(file.parents[3], "night/2", done.entry) == (0, [])
