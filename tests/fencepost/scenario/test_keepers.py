@@ -8,6 +8,7 @@ import pytest
 
 from checker.chance_counts import ONE_HOLDER
 from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.libraries import fixture_scenario
 from fencepost.scenario import ScenarioError, dump, keepers, load, override, shipped
 from fencepost.scenario.brief import dump_brief
 from fencepost.shrinking.candidates import made_explicit
@@ -79,3 +80,11 @@ def test_the_demo_has_a_chance_under_each_kind_of_fault():
     results = simulate(replace(demo, place="sim", workload=replace(demo.workload, keepers=keepers.count(demo)))).results
     assert results.exit_code == 0
     assert all(results.chances[spec.fault][ONE_HOLDER].chances for spec in demo.nemesis)
+
+
+@pytest.mark.parametrize(("library", "targets"), [("redis-py", ["one"]), ("etcd-lock", ["leader", "all"])])
+def test_the_pytest_fixture_keeps_locks_across_a_failover_and_a_restart(tmp_path, library, targets):
+    fixture_scenario.write(tmp_path / "s.yaml", fixture_scenario.scenario(library, ["kill"], {}, "quick"))
+    scenario = load(tmp_path / "s.yaml")
+    assert [spec.target for spec in scenario.nemesis] == targets
+    assert keepers.plan(scenario).abandoned
