@@ -41,7 +41,9 @@ def summary_of(
         gaps.append(Gap(Kind.NOT_TESTED, f"{counted(left_out, 'case')}; the next suite run starts there"))
     group = _word(suite.name)
     runs = [_run(group, entry, leads) for entry, leads in found.runs(suite)]
-    incomplete = [f"incomplete: {reason}" for reason in suite.gaps[:1]]
+    incomplete = [
+        f"incomplete: {reason}" for reason in (["stopped by a full disk"] if suite.shortage else suite.gaps[:1])
+    ]
     seconds = suite.seconds if seconds is None else seconds
     time = f"{seconds:.0f} s" if seconds < MINUTES_FROM_S else f"{seconds / 60:.0f} min"
     facts = {"Tested": suite.subjects, "Commit": suite.commits}

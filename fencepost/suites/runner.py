@@ -13,7 +13,6 @@ from rich.text import Text
 
 from cluster.plurals import counted
 from fencepost import run_or_test
-from fencepost.console import progress
 from fencepost.locktest.bug_stories import Shrinker
 from fencepost.locktest.planning import time_needed
 from fencepost.runs.interrupts import Interrupts
@@ -114,11 +113,9 @@ def _run_aloud(
     store: Path, console: Console, filing: EarlyFiling | None, verbose: bool, planned: SuiteEntry
 ) -> Outcome:
     """Run an entry with its progress. Unless `verbose`, its result is left to the summary of the suite or audit."""
-    scenario = planned.load()
-    if verbose or scenario.test is not None:
-        return run_or_test.run(scenario, store, console, file_bugs=filing, with_summary=verbose)
-    with progress.shown(progress.Status(f"running {scenario.name}"), console):
-        return run_or_test.run(scenario, store, Console(quiet=True), file_bugs=filing)
+    return run_or_test.run(
+        planned.load(), store, console, file_bugs=filing, with_summary=verbose, summary=verbose, brief=not verbose
+    )
 
 
 def _run_sequentially(

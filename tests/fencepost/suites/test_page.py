@@ -86,7 +86,7 @@ def test_the_page_has_the_bug_and_its_picture_in_one_file(project):
     shown = Page((project / "site/index.html").read_text())
     assert bug.shown.sentence in shown.text
     assert "script" not in shown.tags
-    assert (project / "site/index.html").read_text().count('class="step wrong"') == 1
+    assert (project / "site/index.html").read_text().count(' wrong"') == 1
     picture, *links = shown.fetched
     assert picture.startswith("data:image/svg+xml")
     assert [(project / "site" / unquote(link)).is_file() for link in links] == [True] * 3
