@@ -38,7 +38,7 @@ def _of_mistake(blame: Blame, mistake: mistakes.Mistake) -> Culprit | None:
     if mistake.name in mistakes.OF_DESIGN:
         return None
     if request is None:
-        return blame.late_renewal and Culprit(blame.late_renewal)
+        return None if blame.late_renewal is None else Culprit(blame.late_renewal)
     is_ignored_failure = mistake.name == mistakes.FAILING_OPEN or request is blame.stray_unlock
     if is_ignored_failure or not blame.changed_nothing(request):
         return Culprit(call, request)

@@ -13,13 +13,13 @@ from checker import Finding, panics
 from checker.claims import node_exits, recovery
 from checker.history import Event
 from checker.timeline import NANOSECONDS
+from fencepost.diagnosis.clusters.outages import DEAD
 from fencepost.diagnosis.first_violations import shown_at
 from fencepost.report import log_lines, node_logs
 from fencepost.run_folder import RunFolder
 
 #: A dying process logs few lines, and for less than a second, after its fatal error.
 LAST_LINES = 6
-_DEAD = re.compile(r"^(\S+) is dead\b.*(?:\n  .*)*", re.MULTILINE)
 _CAUSED_BY = "Caused by: "
 
 
@@ -38,7 +38,7 @@ def of(finding: Finding, events: Sequence[Event], folder: RunFolder | None) -> C
             if event.f == node_exits.EXIT and (value := event.value or {}).get("node") == finding.details.node:
                 name = str(value.get("node") or value.get("client"))
                 return _described(name, event.time, str(value.get("says") or f"{name} exited"), folder)
-    if finding.claim == recovery.CLAIM and (dead := _DEAD.search(finding.data.get("error") or "")):
+    if finding.claim == recovery.CLAIM and (dead := DEAD.search(finding.data.get("error") or "")):
         return _described(dead[1], events[shown_at(finding, events)].time, dead[0], folder)
     return None
 

@@ -256,10 +256,6 @@ class Cluster:
         over = (fault for fault in faults if restarts(fault) and (fault.healing or OPEN) < before)
         return {node for fault in over for node in fault.targets} & self.nodes
 
-    def exits(self, end: int) -> list[Event]:
-        """Return the events, up to a position, at which a node or a client was found to have ended by itself."""
-        return [event for event in self.history.events[: end + 1] if (event.process, event.f) == (NEMESIS, "exit")]
-
     def was_damaged(self, before: int) -> bool:
         """Return whether files were damaged before a position. That can take a write from a node that had stored it."""
         return any(traits(fault.kind).group == "files" for fault in self.between(0, before))

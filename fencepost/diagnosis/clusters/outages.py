@@ -13,7 +13,8 @@ from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_failure, is_grant
 
 _CLAIMS = (availability.CLAIM, progress.CLAIM, recovery.CLAIM)
-_DEAD = re.compile(r"^(\S+) is dead\b", re.MULTILINE)
+#: What a readiness probe says of a dead node, with the end of its log.
+DEAD = re.compile(r"^(\S+) (?:is dead|exited|was (?:killed|ended))\b.*(?:\n  .*)*", re.MULTILINE)
 
 
 def late(incident: Incident) -> Diagnosis | None:
@@ -45,16 +46,8 @@ def _death(incident: Incident) -> tuple[str, float] | None:
         return str(details.node), details.exited_s or 0
     if incident.finding.claim != recovery.CLAIM or details.index is None:
         return None
-    probes = [probe for probe in cluster.timeline.ready if probe.index == details.index]
-    missing = {node for probe in probes for node in probe.missing}
-    for event in reversed(cluster.exits(details.index)):
-        node = str((event.value or {}).get("node"))
-        restarts_since = [one for one in cluster.between(event.index, details.index) if event.index < one.start]
-        if node in missing and node not in cluster.restarted(restarts_since, details.index):
-            return node, cluster.seconds(details.index)
-    # A node that dies during its own fault gets no exit event, so only the probe has recorded that it is dead.
-    dead = (match[1] for probe in probes if (match := _DEAD.search(probe.error or "")))
-    return next(((node, cluster.seconds(details.index)) for node in dead), None)
+    dead = DEAD.search(incident.finding.data.get("error") or "")
+    return None if dead is None else (dead[1], cluster.seconds(details.index))
 
 
 def one_kind_of_call_fails(incident: Incident) -> Diagnosis | None:

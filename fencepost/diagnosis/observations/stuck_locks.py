@@ -80,9 +80,7 @@ def _left_behind(blame: Blame, asked: Operation) -> Observation | None:
         return None
     if call.f != "acquire" or call.outcome == "ok" or call is asked:
         return None
-    requests = blame.lock_requests(call)
-    executed = [request for request in requests if blame.arrival(request) is not None]
-    written = dict.fromkeys(request.label for request in executed if not blame.is_harmless(request))
+    written = dict.fromkeys(request.label for request in blame.lock_requests(call) if blame.changed_lock(request))
     if not written or blame.is_outdated(hit):
         return None
     seen = f"{blame.named(call)} had got as far as {', '.join(written)}, and {ending(call)}"

@@ -197,7 +197,7 @@ def _overtaken(run, later):
 
 def _crashed(run, name, text):
     exits = (one["says"] for one in map(value, run.of("exit")) if name in (one.get("node"), one.get("client")))
-    exits = [*exits, *(one for probe in run.of("ready") if f"{name} is dead" in (one := value(probe).get("error", "")))]
+    exits = [*exits, *(one for probe in run.of("ready") if f"\n{name} " in (one := value(probe).get("error", "")))]
     return any(all(quotes(part, says + run.logs.get(name, "")) for part in text.split(": ")) for says in exits)
 
 
