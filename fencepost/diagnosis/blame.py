@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import takewhile
@@ -12,6 +13,7 @@ from checker import Finding, Promises
 from checker.claims import availability, release_answers
 from checker.claims.catalog import EXCLUSION, OF_SEVERAL
 from checker.error_reasons import Reason
+from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import DELAYING_FAULTS
 from checker.faults.traits import traits
 from checker.history import OPEN, Event, History, Operation
@@ -136,12 +138,12 @@ class Blame(Exchanges):
     @cached_property
     def process_events(self) -> list[Operation]:
         """What clients did besides calling the lock, such as a fork or an exit, in the form of calls."""
-        numbers = {client_name(number): number for number in range(self._clients)}
         begun: dict[int, Event] = {}
         found = []
         for event in map(_as_exit, self.history.events):
-            if (number := numbers.get(str(event.process))) is None:
+            if (name := re.fullmatch(rf"{CLIENT}(\d+)", str(event.process))) is None:
                 continue
+            number = int(name[1])
             if event.type == "invoke":
                 begun[number] = event
             elif (invoke := begun.pop(number, None)) is not None and event.type != "fail":

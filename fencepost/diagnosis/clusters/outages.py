@@ -14,7 +14,7 @@ from fencepost.diagnosis.clusters.incident import Incident, is_failure, is_grant
 
 _CLAIMS = (availability.CLAIM, progress.CLAIM, recovery.CLAIM)
 #: What a readiness probe says of a dead node, with the end of its log.
-DEAD = re.compile(r"^(\S+) (?:is dead|exited|was (?:killed|ended))\b.*(?:\n  .*)*", re.MULTILINE)
+DEAD = re.compile(r"^(\S+) (?:is dead|exited|was (?:killed|terminated))\b.*(?:\n  .*)*", re.MULTILINE)
 
 
 def late(incident: Incident) -> Diagnosis | None:

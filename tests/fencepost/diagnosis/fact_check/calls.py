@@ -332,7 +332,7 @@ CLAUSES = {
     ),
     "which left the lock held": that(_is_last_word),
     r"(\S+) crashed(?: after logging)?: (.+)": _crashed,
-    r"(\S+) ((?:exited with|was killed by) .+|is dead)": _crashed,
+    r"(\S+) ((?:exited with|was terminated by) .+|is dead)": _crashed,
     # One call
     r"the nodes' log shows that {client}'s {call} (?:had no effect|took effect by {time}, with token (\d+))": (
         _was_settled
