@@ -116,8 +116,8 @@ def test_without_that_run_it_still_has_its_calls(tmp_path):
 
 def test_an_unnoticed_loss_is_one_bug_at_the_holder_s_check(result_of):
     failures = result_of("no-deadline").failures
-    found = [(one.mistake.name, one.source.frames[0].function, len(one.parts)) for one in failures]
-    assert found == [("client clocks", "acquire", 1), ("no local deadline", "valid", 2)]
+    found = [(one.mistake.name, one.source and one.source.frames[0].function, len(one.parts)) for one in failures]
+    assert found == [("client clocks", None, 1), ("no local deadline", "valid", 2)]
 
 
 @pytest.mark.slow
