@@ -213,7 +213,7 @@ def suite(
         _warn(findings_update.announce(on_new, found, where), console)
     bug_entry.show([last_line], console)
     if as_json:
-        print_json(result.to_dict() | found.to_dict())
+        print_json(found.document(result))
     raise Finished(result.exit)
 
 

@@ -155,6 +155,11 @@ class SuiteFindings:
                 rows.append((replace(share, message=lead.finding.headline, known=known[lead.finding.id]), [lead]))
         return rows
 
+    def document(self, summary: Summary) -> dict[str, Any]:
+        """Return the suite's JSON, in which a test is listed once for each of its bugs."""
+        listed = replace(summary, entries=tuple(entry for entry, _ in self.runs(summary))).to_dict()
+        return summary.to_dict() | {"runs": listed["runs"], "counts": listed["counts"]} | self.to_dict()
+
     def to_dict(self) -> dict[str, Any]:
         findings = [
             {

@@ -31,7 +31,7 @@ class Reports:
         summary = page.summary_of(result, found, elsewhere=True)
         writers: list[tuple[Path | None, Callable[[Path], None]]] = [
             (self.junit, lambda path: junit.write(path, summary)),
-            (self.summary, lambda path: write_json(path, result.to_dict() | found.to_dict())),
+            (self.summary, lambda path: write_json(path, found.document(result))),
             (self.markdown, lambda path: write_text(path, markdown.page(summary))),
             (self.metrics, lambda path: write_text(path, metrics.page(result, found))),
             (self.html, lambda path: write_text(path, page.render(result, found, path.parent))),

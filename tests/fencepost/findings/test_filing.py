@@ -171,3 +171,11 @@ def test_a_search_reopens_a_fixed_bug_only_if_no_other_explains_its_violation(fa
         # Each bug is fixed before the next appears.
         assert night(tmp_path, replays={new.id: replayed(tmp_path, "2", passed=True)})[1].fixed
     assert names[:4] == [OUTAGE.what, DISK.what, DISK.what, OUTAGE.what]
+
+
+def test_a_test_is_listed_once_for_each_bug_and_each_is_known_on_its_own(failure, tmp_path):
+    (known,) = night(tmp_path, failure("paused", NO_OWNER))[1].new
+    summary, found = night(tmp_path, failure("paused", NO_OWNER), failure("lost", RACE), only_new=True)
+    assert [entry.known for entry, _ in found.runs(summary)] == [None, known.id]
+    document = found.document(summary)
+    assert (len(summary.entries), len(document["runs"]), document["exit_code"]) == (1, 2, 1)
