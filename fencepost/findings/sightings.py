@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from checker import Verdict
+from checker.claims.catalog import rank
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import proves_itself, worst_first
 from cluster.code_identity import build_digests, without_aliases
@@ -118,6 +119,8 @@ class Sighting:
             yield Sighting(self.place, self.entry, example, number, (self.place, bug.id), part.is_searched), part
 
     def _to_file(self, shown: list[Bug]) -> list[Bug]:
+        # The first violation of a finding becomes its example and its story.
+        shown = sorted(shown, key=lambda violation: (violation.repeat, rank(violation.claim)))
         if self.is_replay:
             confirmed = self.entry.run.get(CONFIRMED, ())
             return [violation for violation in shown if proves_itself(violation.claim) or violation.claim in confirmed]
