@@ -38,7 +38,8 @@ def test_missing_calls_are_no_pass(tmp_path, ending, checks, code):
 
 
 @pytest.mark.parametrize(("release", "code"), [("", 0), ("1 release a 1\n1 ok\n", 2)])
-def test_a_rivals_error_leaves_a_refusal_undecided_only_without_a_known_holder(release, code):
+@pytest.mark.parametrize("later", ["", "0 acquire b\n0 ok 2\n0 release b 2\n0 ok\n1 release a 1\n1 info killed\n"])
+def test_a_rivals_error_leaves_a_refusal_undecided_only_without_a_known_holder(release, later, code):
     steps = f"1 acquire a lease_ms=120000\n1 ok 1\n2 acquire a lease_ms=120000\n2 info\n{release}"
-    events = script.events(steps + READY + FINAL + "0 acquire a\n0 fail held\n")
+    events = script.events(steps + READY + FINAL + "0 acquire a\n0 fail held\n" + later)
     assert checker.check(events, DEFAULT, OPTIONS).exit_code == code
