@@ -148,7 +148,10 @@ def _settled(run: Recorded) -> list[Operation]:
 def _suspects(run: Recorded, settled: Sequence[Operation]) -> Iterator[Operation]:
     """Yield the calls that can have freed the lock or left it held. They are shown, and not blamed."""
     finding, cluster = run.finding, run.cluster
-    yield from Blame(finding, cluster.history, run.wire, cluster.timeline.clients or OPEN).interventions[-2:]
+    blame = Blame(finding, cluster.history, run.wire, cluster.timeline.clients or OPEN)
+    yield from blame.interventions[-2:]
+    for grant in blame.overlap or ():
+        yield from filter(None, map(blame.sender, blame.removals(grant)[:1]))
     if finding.claim == ghost_locks.CLAIM:
         yield from [call for call in settled if is_grant(call) and call.key == finding.key][-1:]
 

@@ -79,3 +79,9 @@ def test_a_node_that_loses_its_unsynced_data_is_killed_after_its_last_grant():
     run = history(leader(0, "n1"), granted_at(5.007, 1), fault("disk-lose-unsynced", "n1", 5, 6), granted_at(9, 2))
     seen = diagnosis_of(finding_of(run, EXCLUSION, PINNED), run, PINNED).seen
     assert ("granted" in seen[1][1], "killed" in seen[2][1]) == (True, True)
+
+
+def test_the_call_that_removed_a_holder_s_file_is_shown_although_it_ended_later():
+    first, second = (f"{client} acquire k lease_ms=9000; > {client} symlink+KEY done; {client} ok" for client in (1, 3))
+    found = blame(EXCLUSION, f"2 acquire k; {first}; > 2 unlink+KEY done; {second}; 2 fail held", on_files=True)
+    assert any("client 2" in step for step in entry_of(found).brief.steps)
