@@ -9,6 +9,7 @@ import pytest
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.planning import next_cases
+from fencepost.locktest.planning.request_plan import RequestPlan
 from tests import decisions
 from tests.compatibility.commands import STORED
 from tests.fencepost.diagnosis import checked_entries
@@ -45,12 +46,12 @@ def test_no_recording_is_lost():
     assert set(COMMITTED).union(*IDS.values()) == set(decisions.NAMES)
 
 
-@pytest.mark.parametrize("name", first_quick(["checks-existence", "coredis", "mongodb-w1"], 1))
+@pytest.mark.parametrize("name", first_quick(["checks-existence", "semaphore-stale", "whole-seconds"], 1))
 def test_another_order_of_cases_changes_no_decision(name, result_of, tmp_path):
-    usual, wanted = result_of(name), next_cases._wanted
+    usual, add_all, longest_first = result_of(name), RequestPlan._add_all, next_cases._longest_first
     with (
-        mock.patch.object(next_cases, "_wanted", lambda *arguments: wanted(*arguments)[::-1]),
-        mock.patch.object(next_cases, "_longest_first", return_value=0),
+        mock.patch.object(RequestPlan, "_add_all", lambda plan, cases, *rest: add_all(plan, [*cases][::-1], *rest)),
+        mock.patch.object(next_cases, "_longest_first", lambda job: -longest_first(job)),
     ):
         reordered = replayed(name, tmp_path)
     assert decisions.decided(name, reordered) == decisions.decided(name, usual)

@@ -53,7 +53,8 @@ from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning.next_cases import Job
+from fencepost.locktest.planning import scheduler
+from fencepost.locktest.planning.next_cases import Job, next_cases
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.sequences import actions, generation
 from fencepost.results import lock_test
@@ -349,6 +350,17 @@ def _only_recorded_calls(runs):
         yield
 
 
+@contextlib.contextmanager
+def _in_order(position):
+    """Let `position` decide which job is next, and which cases get the limited reruns."""
+
+    def ordered(planned, *others):
+        return next_cases(sorted(planned, key=position), *others)
+
+    with mock.patch.object(Job, "precedence", property(position)), mock.patch.object(scheduler, "next_cases", ordered):
+        yield
+
+
 def replayed(name, folder, tolerance=None, only=None):
     """Return the result of the recording `name`, or of its cases `only`. `folder` becomes the test's directory."""
     recording, offered = load(name), set()
@@ -367,7 +379,7 @@ def replayed(name, folder, tolerance=None, only=None):
         lock = replace(lock, cannot_try=lock.may_block and "refused" not in executor.recorded)
         with (
             mock.patch.object(LockTestSpec, "selects", selects),
-            mock.patch.object(Job, "precedence", property(executor.position)),
+            _in_order(executor.position),
             mock.patch.object(worker, "started", _cluster_for(lock)),
             mock.patch.object(Plan, "no_disks", None),
             _only_recorded_calls(recording["runs"]),
