@@ -23,5 +23,6 @@ LONG = ("soak", "orphaned-grants")
     ],
 )
 def test_a_scenario_ends_as_it_expects(name, tmp_path):
-    done = fencepost("suite", name, "--place", "sim", "--jobs", "1", cwd=tmp_path)
+    (tmp_path / "one.yaml").write_text(f"suite: one\nscenarios: [{{scenario: {name}, place: sim}}]\n")
+    done = fencepost("suite", "one.yaml", "--jobs", "1", cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
