@@ -138,7 +138,7 @@ _MOVES = {
 _RENAMED = {
     "fencepost.locktest.result": "fencepost.results.lock_test",
     "fencepost.locktest.results.result": "fencepost.results.lock_test",
-    "fencepost.locktest.merged_outcome": "fencepost.results.files",
+    "fencepost.locktest.merged_outcome": "fencepost.results.of_test",
     "fencepost.search.library_fuzz": "fencepost.suites.per_seed",
     "fencepost.fuzzing.per_seed": "fencepost.suites.per_seed",
     "fencepost.search.shrink_candidates": "fencepost.shrinking.candidates",

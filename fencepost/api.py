@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from checker import COVERAGE as COVERAGE
 from checker import Finding, Results, Verdict, read
 from checker.severity import headline_of
 from cluster.plurals import counted
@@ -28,7 +29,7 @@ from fencepost.output.summary import Summary
 from fencepost.report import bug_entry, explanation
 from fencepost.results import of_run
 from fencepost.results.bug import Bug
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.stored_results import results_of

@@ -1,4 +1,4 @@
-"""Decodes the content of `results.json`, of any version."""
+"""Reads and writes `results.json`. It reads that of any release."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ import msgspec
 
 from checker import details
 from checker.verdict import Finding, Results
+from fencepost.atomic_files import document, write_json
+from fencepost.run_folder import RunFolder
 
 _NOTHING: dict[str, Any] = {"claims": {}, "operations": {}, "coverage": {}, "seconds": 0.0}
 _UNDECIDED: dict[str, Any] = {"verdict": "unknown"}
@@ -32,6 +34,20 @@ _FAULT: dict[str, Any] = {
 
 #: Results as they are, or in the form that they have in `results.json`.
 AnyResults = Results | Mapping[str, Any] | None
+
+
+def read_results(folder: RunFolder) -> Results:
+    """Return the results in a directory of any release; they are empty if it has none. Raises ValidationError."""
+    return results_of(document(folder.results))
+
+
+def read_ending(folder: RunFolder) -> dict[str, Any]:
+    """Return the `run` section, which says how the run ended; it is empty if the run did not finish."""
+    return ending if isinstance(ending := document(folder.results).get("run"), dict) else {}
+
+
+def write_results(folder: RunFolder, content: Mapping[str, Any]) -> None:
+    write_json(folder.results, content)
 
 
 def results_of(document: AnyResults) -> Results:

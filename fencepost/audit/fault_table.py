@@ -52,12 +52,12 @@ from fencepost.fault_rows import (
 from fencepost.locktest.cases.server_cases import is_clustered
 from fencepost.locktest.periods.activity import hits_leader
 from fencepost.replays import promise_changes
-from fencepost.results.files import read_results, read_test
-from fencepost.results.lock_test import BASICS, LockTestResult, State
+from fencepost.results.lock_test import BASICS, LockTestResult, State, read_test
 from fencepost.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, read
+from fencepost.stored_results import read_results
 
 OTHER_CHECKS, SERVES = AuditColumn.OTHER.value, AuditColumn.SERVES.value
 COLUMNS: Mapping[str, Sequence[str]] = {

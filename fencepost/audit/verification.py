@@ -29,8 +29,7 @@ from fencepost.audit.assessment import FAILED, PASSED, WARNED, Assessment, Audit
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.audit.fault_table import RULES
 from fencepost.exits import Exit, UserError
-from fencepost.results.files import read_test
-from fencepost.results.lock_test import LockTestResult, State
+from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.results.of_test import judged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import stored_secrets

@@ -16,7 +16,7 @@ from fencepost.locktest.results import bug_entries
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.results import lock_test
-from fencepost.results.files import TEST_FILE, read_test
+from fencepost.results.lock_test import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.store.last_suite import SuiteRun
 
@@ -74,7 +74,7 @@ def of_failure(failure: lock_test.Failure, test: Path) -> Found:
 
 
 def _in_tests(bug_id: str, store: Path) -> Iterator[Found]:
-    for file in sorted(store.glob(f"*/*/{TEST_FILE}"), key=lambda file: file.parent.name, reverse=True):
+    for file in sorted(store.glob("*/*/test.json"), key=lambda file: file.parent.name, reverse=True):
         with contextlib.suppress(UserError):  # one damaged test must not hide the others
             test = read_test(file.parent)
             failures = (*test.parts, *test.unconfirmed) if test else ()

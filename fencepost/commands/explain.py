@@ -25,12 +25,12 @@ from fencepost.histories import external_formats
 from fencepost.report import bug_entry, phrases
 from fencepost.report import explanation as story
 from fencepost.results import lock_test
-from fencepost.results.files import read_results, read_test
+from fencepost.results.lock_test import read_test
 from fencepost.results.of_test import result_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.store import last_suite
-from fencepost.stored_results import results_of
+from fencepost.stored_results import read_results, results_of
 from fencepost.terminal_escaping import indented
 
 app = typer.Typer()

@@ -13,7 +13,7 @@ from fencepost.replays.reduction import stored
 from fencepost.replays.reduction.stored import Reduced, Reduction
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario

@@ -12,8 +12,7 @@ from pathlib import Path
 import msgspec
 
 from cluster import pip_requirements
-from fencepost.results.files import read_test
-from fencepost.results.lock_test import State
+from fencepost.results.lock_test import State, read_test
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario, ScenarioError, adapters, load, read
 from fencepost.store import index

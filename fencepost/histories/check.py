@@ -77,7 +77,7 @@ def validate(claims: Sequence[str] | None, engine: str, jobs: int) -> None:
 
 def _refuse_lock_test(path: Path) -> None:
     """Raise UserError, naming a run to check instead, if `path` is the directory of a `fencepost test`."""
-    from fencepost.results.files import read_test
+    from fencepost.results.lock_test import read_test
 
     if (test := read_test(path)) is not None:
         case = next((failure.folder for failure in test.failures if failure.folder), "cases/CASE")

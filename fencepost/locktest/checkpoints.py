@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from fencepost.atomic_files import write_text
 from fencepost.locktest.results import bug_entries
-from fencepost.results.files import merged, write_test
-from fencepost.results.lock_test import LockTestResult
+from fencepost.results.lock_test import LockTestResult, write_test
+from fencepost.results.of_test import merged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario

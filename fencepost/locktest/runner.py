@@ -40,9 +40,9 @@ from fencepost.output import terminal
 from fencepost.remote.sessions import SILENCE_S_MAX, DaskWorkers
 from fencepost.replays.reduction.stored import BUDGET_S, applies_to
 from fencepost.report.bug_entry import WIDTH
-from fencepost.results.files import merged, write_results, write_test
 from fencepost.results.gap import Gap, Kind
-from fencepost.results.lock_test import LockTestResult, State
+from fencepost.results.lock_test import LockTestResult, State, write_test
+from fencepost.results.of_test import merged
 from fencepost.runs import event_loop, host_turn, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.provenance import code_copy
@@ -52,6 +52,7 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario, adapters, container_fields, dump, fixed_addresses
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import disk_space, layout
+from fencepost.stored_results import write_results
 from fencepost.terminal_escaping import indented
 from fencepost.worker_pools import DaskPool, EngineError
 

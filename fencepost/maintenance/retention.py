@@ -15,13 +15,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from cluster.places import leftovers
-from fencepost.atomic_files import document
 from fencepost.exits import UserError
 from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.finding import Finding
 from fencepost.report import bug_entry
-from fencepost.results.files import TEST_FILE
 from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import stored_bugs
@@ -30,6 +28,7 @@ from fencepost.scenario import ScenarioError, read
 from fencepost.store import scratch
 from fencepost.store.index import Run
 from fencepost.store.layout import STAMP
+from fencepost.stored_results import read_ending
 from fencepost.suites import journal
 
 #: A run on another machine counts as killed once it has written nothing for this long.
@@ -60,7 +59,7 @@ def select(store: Path, runs: Sequence[Run], findings: Path, keep: int, age: tim
         return filed
 
     # A suite stores each failure of a test as a later run of the same name. Those must not displace the test.
-    tests = {run.folder for run in runs if (store / run.folder / TEST_FILE).is_file()}
+    tests = {run.folder for run in runs if RunFolder(store / run.folder).test.is_file()}
     for is_test in (False, True):
         group = [run for run in runs if (run.folder in tests) is is_test]
         selection.runs += deletable(group, keep, age, now, is_filed)
@@ -115,7 +114,7 @@ def remove(store: Path, runs: Sequence[Run], others: Sequence[Path] = ()) -> int
 
 def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
     try:
-        is_copy = journal.COPY in document(folder.results).get("run", {})  # its test has the same evidence
+        is_copy = journal.COPY in read_ending(folder)  # its test has the same evidence
         if is_copy or (not folder.test.exists() and _replays_a_finding(folder, known)):
             return True
         violations = [part for bug in stored_bugs.read(folder) for part in bug.parts if not part.repeat]
@@ -137,7 +136,7 @@ def _replays_a_finding(run: RunFolder, known: Sequence[Finding]) -> bool:
 
 def _had_found_a_bug(killed: RunFolder) -> bool:
     """Return whether a killed test has a checkpoint, or a case with a violation that it had yet to confirm."""
-    return (killed.path / TEST_FILE).is_file() or any(case.violated for case in StoredRun(killed).cases)
+    return killed.test.is_file() or any(case.violated for case in StoredRun(killed).cases)
 
 
 def _was_killed(folder: RunFolder, now: datetime) -> bool:

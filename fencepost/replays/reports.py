@@ -24,6 +24,7 @@ from fencepost.runs.results.repro_file import bug_of, is_about, with_chances
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.reproduces import Reproduces
+from fencepost.stored_results import read_results
 
 
 def wanted(scenario: Scenario, entry: BugEntry | None = None) -> Reproduces | None:
@@ -53,7 +54,7 @@ def _wanted(scenario: Scenario, entry: BugEntry | None) -> Reproduces | None:
         return replace(bug or Reproduces(), step=finding.own_step)
     if bug is None or bug.step or asserted.CLAIM not in bug.checks or (folder := directory_of(scenario)) is None:
         return bug
-    failed = explanation.first_violation(document(folder.results), asserted.CLAIM) if folder.results.exists() else None
+    failed = explanation.first_violation(read_results(folder), asserted.CLAIM)
     return bug if failed is None else replace(bug, step=str(failed[1]["data"].get("step") or ""))
 
 

@@ -1,10 +1,11 @@
-"""The result of `fencepost test` as plain data: the content of `test.json`."""
+"""The result of `fencepost test` as plain data: the content of `test.json`, with its reader and writer."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
+from pathlib import Path
 
 import msgspec
 from msgspec.structs import force_setattr
@@ -15,9 +16,11 @@ from checker.claims import node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
 from fencepost import vocabulary
+from fencepost.atomic_files import write_json
 from fencepost.diagnosis.frames import Frame as Frame
 from fencepost.diagnosis.frames import Source as Source
 from fencepost.diagnosis.mistakes import Mistake as Mistake
+from fencepost.exits import UserError
 from fencepost.results.bug import Bug
 from fencepost.results.coverage import FileCoverage
 from fencepost.results.failure import BASICS as BASICS
@@ -25,6 +28,7 @@ from fencepost.results.failure import Failure as Failure
 from fencepost.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
 
+FILE = RunFolder(Path()).test.name
 UNCONFIRMED = "seen, but no rerun has repeated it"
 #: What a search lists as not tested, beside kinds of fault, until it has seen an abandoned lock expire.
 EXPIRY = "expiry of abandoned locks"
@@ -188,8 +192,16 @@ class LockTestResult(msgspec.Struct, frozen=True):
         return worst and f"possibly unsafe: {severity.harm_of(worst)}"
 
     @property
+    def advice(self) -> list[str]:
+        """The notes that call for a change, or weaken the result."""
+        return [note for note in self.notes if note not in self.asides]
+
+    @property
     def caveats(self) -> Iterator[str]:
-        """A phrase for everything that weakens the result, for the stored `summary`."""
+        return self.weaknesses()
+
+    def weaknesses(self, *, brief: bool = False, beside_advice: bool = False) -> Iterator[str]:
+        """Yield a phrase for everything that weakens the result. The released options no longer omit any."""
         for limit in self.limits:
             if limit.is_grave:
                 remedy = f" ({limit.remedy})" if limit.remedy else ""
@@ -288,3 +300,21 @@ def _count(phrase: str, cases: Iterable[CaseResult]) -> Iterator[str]:
 def _kind_of_case(name: str, fault: str) -> str:
     """Return the start of a cluster case's name, which `-k` takes; or else the case's fault."""
     return ".".join(name.split(".")[:2]) if name.startswith("cluster.") else fault
+
+
+def read_test(folder: Path) -> LockTestResult | None:
+    """Return the result of the `fencepost test` stored in `folder`, or None if it holds none. Raises UserError."""
+    try:
+        return msgspec.json.decode((folder / FILE).read_bytes(), type=LockTestResult)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except (OSError, msgspec.DecodeError) as problem:
+        raise UserError(f"{folder / FILE} cannot be read: {problem}") from problem
+
+
+def write_test(folder: RunFolder, test: LockTestResult) -> None:
+    write_json(folder.test, msgspec.to_builtins(test))
+
+
+#: Its released name.
+read = read_test

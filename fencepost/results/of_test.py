@@ -1,22 +1,29 @@
-"""Turns the content of `test.json` into a `Result`, whose children are the test's cases."""
+"""Turns the content of `test.json` into a `Result`, whose children are the test's cases, and into checker results.
+
+A test has a `results.json` too, because the store's index, `run --json` and users' scripts read one in every directory.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from checker.run_warnings import message_kind
 from checker.severity import harm_of, is_safety
+from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Finding, Results, Verdict
 from fencepost import vocabulary
-from fencepost.exits import Exit
+from fencepost.exits import Exit, worst
 from fencepost.report.bug_entry import BugEntry
 from fencepost.results.bug import Bug
 from fencepost.results.gap import Gap, Kind
-from fencepost.results.lock_test import UNCONFIRMED, CaseResult, LockTestResult, State
+from fencepost.results.lock_test import BASICS, UNCONFIRMED, CaseResult, LockTestResult, State
 from fencepost.results.result import Result
 from fencepost.vocabulary import plain
 
+_VERDICTS = {State.BROKEN: Verdict.INVALID, State.UNKNOWN: Verdict.UNKNOWN, State.HELD: Verdict.VALID}
+_NOT_ADDITIVE = ("nodes_with_clients", "fault_kinds")
 _UNDECIDED = {State.UNKNOWN: Kind.UNDECIDED, State.ERROR: Kind.FAILED}
 
 
@@ -141,3 +148,56 @@ def _limits(test: LockTestResult) -> Iterator[Gap]:
     for note in (*test.notes, *test.weak_cases):
         if not note.endswith(reasons):
             yield Gap(Kind.DETAIL if note in test.asides else Kind.NOTE, plain(note))
+
+
+def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
+    """Combine the results of all runs of a `fencepost test` into one `Results`, with the test's own verdict.
+
+    Each claim's `judged` and `exempted` figures count test cases.
+    """
+    stated = (*test.claims, *(claim for case in test.runs for claim in case.claims_in(State.BROKEN)), BASICS)
+    claims = {claim: _claim(test, claim) for claim in stated} | {COVERAGE: _coverage(judged(test).doubts)}
+    operations: Counter[str] = Counter(ok=0, fail=0, info=0)
+    coverage: Counter[str] = Counter()
+    for run in runs:
+        operations.update(run.operations)
+        coverage.update({name: count for name, count in run.coverage.items() if name not in _NOT_ADDITIVE})
+    gaps = (gap for part in judged(test).walk() for gap in part.gaps if gap.kind is not Kind.DETAIL)
+    warnings = tuple({message_kind(gap.reason): str(gap) for gap in gaps}.values())
+    seconds = sum(run.seconds for run in runs)
+    return Results(claims, dict(operations), dict(coverage), seconds, warnings, chances=test.chances)
+
+
+def _coverage(doubts: Sequence[Gap]) -> ClaimResult:
+    """Return the gaps that no claim shows. They do not outrank an unknown claim, as in the verdict."""
+    data = {} if worst(gap.kind.exit for gap in doubts) is Exit.UNKNOWN else {"kind": BELOW_FLOOR, "demand": "faults"}
+    gaps = (gap for gap in doubts if gap.kind.exit is not Exit.UNKNOWN)
+    findings = tuple(Finding(COVERAGE, Verdict.UNKNOWN, gap.reason, data=data) for gap in gaps)
+    return ClaimResult(Verdict.UNKNOWN if findings else Verdict.VALID, findings)
+
+
+def _states(test: LockTestResult, claim: str) -> list[tuple[CaseResult, State | None]]:
+    """Return the state of a claim in each case, and in the reruns that add to it."""
+    states = [(case, case.state if case.fault == claim else case.guarantees.get(claim)) for case in test.cases]
+    states += [(rerun, State.UNKNOWN) for rerun in test.reruns if claim in rerun.doubts]
+    if any(state is State.BROKEN for _, state in states):
+        return states
+    # A case is listed by its worst run, so another of its runs may be the only one to violate this claim.
+    valid_reruns = (rerun for rerun in test.reruns if not rerun.disturbed)
+    return states + [(rerun, State.BROKEN) for rerun in valid_reruns if claim in rerun.claims_in(State.BROKEN)]
+
+
+def _claim(test: LockTestResult, claim: str) -> ClaimResult:
+    states = _states(test, claim)
+    decided = [(case, _VERDICTS[state]) for case, state in states if state is not None and state in _VERDICTS]
+    findings = [
+        Finding(claim, verdict, f"{case.title}: {case.reason}")
+        for case, verdict in decided
+        if verdict is not Verdict.VALID
+    ]
+    return ClaimResult(
+        Verdict.worst(verdict for _, verdict in decided),
+        tuple(sorted(findings, key=lambda finding: finding.verdict is not Verdict.INVALID)),
+        judged=len(decided),
+        exempted=dict(Counter(f"not promised: {case.fault}" for case, state in states if state is State.NOT_PROMISED)),
+    )

@@ -20,19 +20,17 @@ import msgspec
 
 from cluster.code_identity import build_digests
 from cluster.plurals import counted
-from fencepost.atomic_files import document
 from fencepost.exits import Exit, UserError
 from fencepost.findings.replaced_cases import is_replaced
 from fencepost.findings.replay_record import story_of
 from fencepost.locktest.seeded_runs import name_of_test
 from fencepost.results import fair_replay, same_bug
 from fencepost.results.bug import Bug
-from fencepost.results.files import read_test
-from fencepost.results.lock_test import LockTestResult, State
+from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import stored_bugs
 from fencepost.store.index import Run
-from fencepost.stored_results import results_of
+from fencepost.stored_results import read_results
 
 #: The significance level.
 LEVEL = 0.05
@@ -174,7 +172,7 @@ def _is_fixed(bug: Bug, runs: Iterable[Run]) -> bool:
     if bug.is_searched or not bug.cases or any(name.startswith("cluster.") for name in bug.cases):
         return False
     example = RunFolder(bug.folder)
-    results, events = results_of(document(example.results)), stored_bugs.history_of(example).events
+    results, events = read_results(example), stored_bugs.history_of(example).events
     across = fair_replay.spanned(bug.claim, results, events)
     for test in filter(None, map(_test_of, runs)):
         if fair_replay.missing(bug.claim, across, test.chances):

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from fencepost.findings.sightings import REPLAY
-from fencepost.results.files import read_test
-from fencepost.results.lock_test import LockTestResult
+from fencepost.results.lock_test import LockTestResult, read_test
 from fencepost.results.of_test import judged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry

@@ -24,6 +24,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.store import last_suite, layout
+from fencepost.stored_results import read_ending
 from fencepost.suites.planning import Job
 
 logger = logging.getLogger(__name__)
@@ -228,7 +229,7 @@ def _entry(line: Mapping[str, Any], store: Path) -> Entry:
     if not line["folder"]:
         return entry
     run = store.joinpath(*Path(line["folder"]).parts[-2:])
-    if copy := document(RunFolder(run).results).get("run", {}).get(COPY):
+    if copy := read_ending(RunFolder(run)).get(COPY):
         run = store / copy["test"]
     results = document(RunFolder(run).results)
     return replace(

@@ -172,12 +172,7 @@ def violated(entry: Entry) -> list[str]:
 def claims_with(entries: Iterable[Entry], *verdicts: Verdict) -> Iterator[str]:
     """Yield the safety claims that got one of the verdicts in a run."""
     for entry in entries:
-        for name, claim in _claims(entry):
+        for name, claim in results_of(entry.results).claims.items():
             informs = name in of_family(Family.INFORMATION)
-            if severity.is_safety(name) and not informs and claim.get("verdict") in verdicts:
+            if severity.is_safety(name) and not informs and claim.verdict in verdicts:
                 yield name
-
-
-def _claims(entry: Entry) -> Iterable[tuple[str, Any]]:
-    claims: dict[str, Any] = (entry.results or {}).get("claims") or {}
-    return claims.items()

@@ -16,15 +16,14 @@ import checker
 from checker.history import HistoryError
 from checker.severity import is_safety
 from cluster.plurals import counted
-from fencepost.atomic_files import document
 from fencepost.exits import UserError
-from fencepost.results.files import TEST_FILE
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import repro_file
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.scenario import ScenarioError
+from fencepost.stored_results import read_ending
 from fencepost.suites import journal
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.entry_runner import entry_of
@@ -69,8 +68,8 @@ def _left_by(killed: journal.Abandoned, store: Path) -> Iterator[StoredRun]:
     later = [path for path in runs if path.name[: len(killed.stamp)] >= killed.stamp]
     listed = journal.listed_runs(store) if later else set()
     # An earlier release's journal lists the copies of a test's failures, which name the test.
-    copies = (document(RunFolder(store.joinpath(*name)).results) for name in listed if name[-1] >= killed.stamp)
-    tests = [copy.get("run", {}).get(journal.COPY, {}).get("test", "") for copy in copies]
+    copies = (read_ending(RunFolder(store.joinpath(*name))) for name in listed if name[-1] >= killed.stamp)
+    tests = [copy.get(journal.COPY, {}).get("test", "") for copy in copies]
     unnamed = [test for test, copy in pairwise(later) if copy.parts[-2:] in listed and _is_early_copy(copy, test)]
     listed.update(Path(test).parts for test in tests)
     listed.update(test.parts[-2:] for test in unnamed)
@@ -90,16 +89,15 @@ def _left_by(killed: journal.Abandoned, store: Path) -> Iterator[StoredRun]:
 
 def _is_early_copy(copy: Path, test: Path) -> bool:
     """Return whether a run is the copy of the previous one's failure, from a release whose copies named no test."""
-    is_pair = copy.parent == test.parent and (test / TEST_FILE).exists() and not (copy / TEST_FILE).exists()
-    return is_pair and journal.COPY not in document(RunFolder(copy).results).get("run", {})
+    is_pair = copy.parent == test.parent and RunFolder(test).test.exists() and not RunFolder(copy).test.exists()
+    return is_pair and journal.COPY not in read_ending(RunFolder(copy))
 
 
 def _entry(run: StoredRun) -> Entry | None:
     """Return the entry of a run with stored results, or with a history that shows a violation; otherwise None."""
     folder = run.folder
     if run.results is not None:
-        stored = document(folder.results)
-        ending = stored.get("run") or {}
+        ending = read_ending(folder)
         outcome = Outcome(run.scenario, folder, run.results, ending.get("failure"), ending.get("interrupted"))
         is_copy = journal.COPY in ending
         return None if is_copy else entry_of(folder.scenario, outcome, 0.0)

@@ -11,7 +11,7 @@ from fencepost.findings.filing import Filing
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.sightings import Sighting
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from fencepost.results.of_test import judged
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status

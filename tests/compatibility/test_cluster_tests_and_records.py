@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from cluster.places.networks import privileges
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import record
 from tests.compatibility import interface

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster.wire import log
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from fencepost.store import index
 from fencepost.suites.journal import Journal
 from tests.compatibility import interface

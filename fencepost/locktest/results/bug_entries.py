@@ -11,7 +11,6 @@ from pathlib import Path
 import checker
 from checker.claims import unexpected_exceptions
 from checker.history import HistoryError
-from fencepost.atomic_files import document
 from fencepost.command_hints import command
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.blame import Blame
@@ -24,6 +23,7 @@ from fencepost.results.lock_test import BASICS, Failure, LockTestResult
 from fencepost.results.signature import NO_FAULT
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.stored_results import read_results
 from fencepost.vocabulary import plain
 
 
@@ -128,7 +128,7 @@ def violation_of(failure: Failure, run: RunFolder) -> checker.Finding | None:
         calls = tuple(call.index for call in finding.operations)
         return calls != failure.cited, not finding.message.startswith(failure.message)
 
-    violations = (finding for _, finding in explanation.in_reading_order(document(run.results), failure.violated))
+    violations = (finding for _, finding in explanation.in_reading_order(read_results(run), failure.violated))
     return min(violations, key=difference, default=None)
 
 

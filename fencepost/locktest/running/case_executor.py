@@ -28,7 +28,6 @@ from fencepost.locktest.running.load import Load
 from fencepost.locktest.running.servers_used import ServersUsed
 from fencepost.report import timed_log
 from fencepost.results.coverage import FileCoverage
-from fencepost.results.files import write_results
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
 from fencepost.runs.early_end import EarlyEnd, StoppedEarly
@@ -41,6 +40,7 @@ from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, first_grant_budget_s
 from fencepost.scenario import Scenario, adapters, fixed_addresses
 from fencepost.store.layout import folder_name
+from fencepost.stored_results import write_results
 from nemesis.faults.clients import client_name
 
 #: How a run in another process ended: a harness failure's description, an early stop, or None if it was whole.

@@ -31,7 +31,6 @@ from fencepost.replays.reduction.reducer import OutOfTimeError, Performance, Sto
 from fencepost.replays.reduction.retelling import retold
 from fencepost.replays.trial import Shown, judge
 from fencepost.report import bug_entry
-from fencepost.results.files import write_results
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import SIGNALS, terminable
 from fencepost.runs.results import analysis, bug_report, repro_file
@@ -40,6 +39,7 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError, override
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.story import is_story
+from fencepost.stored_results import write_results
 from nemesis import fault_ledger, kinds
 
 logger = logging.getLogger(__name__)

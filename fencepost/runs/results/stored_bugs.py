@@ -19,12 +19,12 @@ from fencepost.report import bug_entry, explanation
 from fencepost.report.run_entries import LibraryRun
 from fencepost.results import bug_marks, same_bug, violations
 from fencepost.results.bug import Bug
-from fencepost.results.files import read_results, read_test
+from fencepost.results.lock_test import read_test
 from fencepost.results.signature import lock_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
-from fencepost.stored_results import finding_of, results_of
+from fencepost.stored_results import finding_of, read_results, results_of
 from workloads.spec import Step
 
 

@@ -16,8 +16,8 @@ from fencepost.audit.fault_table import FaultTable
 from fencepost.audit.report import Audit
 from fencepost.fault_rows import row_of
 from fencepost.report import bug_entry
-from fencepost.results.files import merged
 from fencepost.results.lock_test import CaseResult, Failure, KnownLimit, LockTestResult, State
+from fencepost.results.of_test import merged
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import load

@@ -7,7 +7,7 @@ import msgspec
 
 from fencepost.atomic_files import write_json
 from fencepost.locktest.results import bug_entries
-from fencepost.results.files import TEST_FILE
+from fencepost.results.lock_test import FILE
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -27,7 +27,7 @@ def runs_of(name, store, only=None, part=None):
         done = replay.replayed(name, test.path, only=only)
     if part is not None:
         done = msgspec.structs.replace(done, failures=[msgspec.structs.replace(done.parts[part], also=())])
-    write_json(test.path / TEST_FILE, msgspec.to_builtins(done))
+    write_json(test.path / FILE, msgspec.to_builtins(done))
     bug_entries.store(done, test.path)
     test.repro.write_text("library: mine\ntest: {}\n")
     for case in map(RunFolder, test.cases.iterdir()):

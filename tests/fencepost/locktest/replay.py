@@ -58,7 +58,7 @@ from fencepost.locktest.planning.next_cases import Job, next_cases
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.sequences import actions, generation
 from fencepost.results import lock_test
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from fencepost.run_folder import ORIGIN, RunFolder
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome

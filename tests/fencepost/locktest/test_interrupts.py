@@ -16,7 +16,7 @@ from fencepost.locktest import runner
 from fencepost.locktest.results import summary
 from fencepost.output import junit, markdown
 from fencepost.results import lock_test
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from tests.patience import PATIENCE_S, until
 
 #: Signals the process group, as a terminal does, when a function is first called.

@@ -14,8 +14,8 @@ from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.explorer import Explorer
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.results.files import merged
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
+from fencepost.results.of_test import merged
 from fencepost.results.search_figures import SearchFigures
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry

@@ -10,8 +10,8 @@ from fencepost import api
 from fencepost.audit.assessment import Assessment, AuditedRun
 from fencepost.audit.fault_table import FaultTable
 from fencepost.audit.scope import Scope
-from fencepost.results.files import merged
 from fencepost.results.lock_test import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
+from fencepost.results.of_test import merged
 from fencepost.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status

@@ -28,8 +28,7 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.results.files import merged
-from fencepost.results.of_test import judged
+from fencepost.results.of_test import judged, merged
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

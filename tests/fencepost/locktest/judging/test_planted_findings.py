@@ -17,9 +17,8 @@ from fencepost.findings.accepted import Accepted
 from fencepost.locktest.judging import result_aggregation
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.sequences import actions
-from fencepost.results.files import merged
 from fencepost.results.lock_test import State
-from fencepost.results.of_test import judged
+from fencepost.results.of_test import judged, merged
 from tests.fencepost.locktest import replay
 from tests.sampling import first_quick
 

@@ -7,7 +7,7 @@ import pytest
 
 from fencepost.audit import verification
 from fencepost.locktest.judging.attempt import Attempt
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from tests.fencepost.findings.recorded_nights import runs_of

@@ -14,7 +14,7 @@ from cluster.libraries.message_formats import JsonProtocol
 from fencepost.audit import verification
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.results.files import read_test
+from fencepost.results.lock_test import read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.stored_run import StoredRun

@@ -34,8 +34,7 @@ from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.running import case_directories, case_executor
 from fencepost.locktest.running.case_executor import Executor
-from fencepost.results.files import TEST_FILE, read_test
-from fencepost.results.lock_test import State
+from fencepost.results.lock_test import FILE, State, read_test
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases, userns_fork
 from fencepost.scenario.lock_test import LockTestSpec
@@ -236,7 +235,7 @@ def _run_live(row, command, scratch):
         (scratch / (target := "search.yaml")).write_text(json.dumps(scenario))
     signal.signal(signal.SIGINT, lambda *_: None)  # the command heals and reports first
     subprocess.run([sys.executable, "-c", _KEEPING, command, target, *options.split()], cwd=scratch, check=False)
-    return next(scratch.glob(f"store/*/2*/{TEST_FILE}")).parent
+    return next(scratch.glob(f"store/*/2*/{FILE}")).parent
 
 
 if __name__ == "__main__":

@@ -12,8 +12,7 @@ from hypothesis import strategies as st
 
 from checker.history import NEMESIS
 from cluster.systems.base import Outcome
-from fencepost.results.files import read_test
-from fencepost.results.lock_test import EXPIRY, FULL_CRASH
+from fencepost.results.lock_test import EXPIRY, FULL_CRASH, read_test
 from fencepost.suites import entry_tests
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec

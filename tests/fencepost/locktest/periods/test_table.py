@@ -15,8 +15,7 @@ import msgspec
 import pytest
 
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
-from fencepost.results.files import TEST_FILE, read_test
-from fencepost.results.lock_test import State
+from fencepost.results.lock_test import FILE, State, read_test
 from fencepost.run_folder import RunFolder
 from fencepost.suites.finding_replays import FindingReplays
 from tests.checker import script
@@ -87,7 +86,7 @@ def replayed(row, runs, command, engine, source, folder):
     # The trials of a new finding's replay have no recording, and would start real nodes.
     with table.replaying(runs) as histories, mock.patch.object(FindingReplays, "finish"):
         done = typed.fencepost(*arguments, cwd=source)
-    stored = next((folder / "out").rglob(TEST_FILE), None)
+    stored = next((folder / "out").rglob(FILE), None)
     assert stored, done.stdout + done.stderr
     checked_entries.check_test(read_test(stored.parent), stored.parent)
     return done, read_test(stored.parent), {kind for history in histories for kind in noticed(*history, folder)}

@@ -18,7 +18,7 @@ from fencepost.locktest.cases import requirements
 from fencepost.locktest.results import bug_entries, html_report, summary
 from fencepost.output import markdown
 from fencepost.results import lock_test
-from fencepost.results.files import TEST_FILE
+from fencepost.results.lock_test import FILE
 from fencepost.run_folder import RunFolder
 from tests.checker import script
 from tests.fencepost import printed
@@ -31,7 +31,7 @@ def found(tmp_path_factory):
     """Return the stored test of a lock that checks the owner neither in its release nor in its renewal."""
     (folder := tmp_path_factory.mktemp("a store") / "test" / "2026-01-01T00-00-00Z").mkdir(parents=True)
     test = replayed("rq-scheduler", folder)
-    (folder / TEST_FILE).write_bytes(msgspec.json.encode(test))
+    (folder / FILE).write_bytes(msgspec.json.encode(test))
     for failure in test.failures:
         RunFolder(folder / failure.folder).repro.touch()
     return test, folder
