@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from checker.chance_counts import GUARANTEES, Chances, FaultCounts
 from fencepost.fault_rows import by_row, row_label
+from fencepost.terminal_escaping import indented
 
 NONE = "none"
 
@@ -35,6 +38,12 @@ class ChanceTable:
         if any(count.blind for count in counts):
             legend.append("Blind calls are further ones, whose wrong answer would have been exempt.")
         return legend
+
+
+def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return a line for each row of any table, with its columns padded."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return [indented("  ".join(map(str.ljust, row, widths))) for row in rows]
 
 
 def _cell(fault: FaultCounts, guarantee: str) -> str:

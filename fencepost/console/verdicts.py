@@ -17,6 +17,7 @@ from checker import judged_summary, severity, story
 from checker.claims import believed_overlaps
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import COVERAGE, ClaimResult, Results, Verdict
+from fencepost.chance_table import ChanceTable, aligned
 from fencepost.exits import Exit
 from fencepost.results import no_chance
 from fencepost.terminal_escaping import escape_controls, indented
@@ -51,6 +52,8 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     yield from (row("exempt", indented(line)) for line in judged_summary.exempt_outage(results.claims))
     yield from (typer.style("warning     ", fg="yellow") + indented(warning) for warning in results.warnings)
     if not results.violated:
+        if (table := ChanceTable(results.chances)).rows:
+            yield from ("", *map(str.rstrip, aligned([table.headings, *table.rows])), *table.notes, "")
         missed = results.claims[COVERAGE].findings if results.coverage_short else ()
         for text in (*no_chance.phrases(results.chances), *(finding.message for finding in missed)):
             yield indented(f"Not tested: {text}")

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from rich.console import Console
 
+from fencepost.chance_table import aligned
 from fencepost.output.summary import Summary
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import WIDTH, wrapped
@@ -41,12 +42,12 @@ def _blocks(summary: Summary, verbose: bool, width: int) -> Iterator[list[str]]:
         yield list(bug.entry.lines(f"{label} ", verbose=verbose, width=width))
     for table in summary.all_tables():
         if verbose or not table.detail:
-            yield [*map(str.rstrip, _aligned(table.rows)), *_paragraphs("", "\n".join(table.notes), width)]
+            yield [*map(str.rstrip, aligned(table.rows)), *_paragraphs("", "\n".join(table.notes), width)]
 
 
 def _children(summary: Summary, width: int) -> Iterator[str]:
     children = list(summary.children())
-    for child, start in zip(children, _aligned([(one.status, one.name, "") for one in children]), strict=True):
+    for child, start in zip(children, aligned([(one.status, one.name, "") for one in children]), strict=True):
         # Long names must leave the message some room.
         yield from list(_paragraphs(start, child.message, max(width, len(start) + width // 2))) or [start.rstrip()]
 
@@ -56,8 +57,3 @@ def _paragraphs(label: str, text: str, width: int) -> Iterator[str]:
         # GitHub Actions obeys a line that starts with two colons, however far it is indented.
         yield from wrapped(label, re.sub(r"^\s*::", r"\\x3a:", paragraph), width)
         label = " " * len(label)
-
-
-def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return [indented("  ".join(map(str.ljust, row, widths))) for row in rows]
