@@ -11,6 +11,7 @@ import msgspec
 
 from cluster.places.base import Place, ProcessState, SupportsLeaderProbe, SupportsNodeInspection
 from cluster.systems.base import NodeStatus, NodeUnreachable
+from nemesis.injector import Skipped
 from nemesis.partition_shapes import majority, minority
 from nemesis.spec import LEADER_TARGETS as LEADER_TARGETS
 from nemesis.spec import ROLES
@@ -24,7 +25,7 @@ LEADER_BUDGET_S = 3.0
 LEADER_POLL_S = 0.1
 
 
-class NoTargetError(Exception):
+class NoTargetError(Skipped):
     """No node currently matches the target."""
 
 

@@ -21,7 +21,7 @@ from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.partition_shapes import majority, minority
 from nemesis.schedule import PlannedFault
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
+from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
 
 #: How long a probe must fail to prove a cut. This time is always spent in full.
 CUT_TIMEOUT_S = 0.3
@@ -184,10 +184,7 @@ class ClientPartitions:
         cut = self._cut()
         candidates = [node for node in self._nodes if node not in cut]
         candidates = [*await nodes_in_role(self._place, target, candidates)]
-        try:
-            chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTargetError as problem:
-            raise Skipped(str(problem)) from problem
+        chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
         targets = tuple(await self._reached([node for node in chosen if node in candidates], PASS_TIMEOUT_S))
         if not targets:
             raise Skipped(f"clients could not reach {', '.join(chosen)} even before the partition")

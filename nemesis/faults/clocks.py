@@ -24,7 +24,7 @@ from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLOCK
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
+from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
 
 #: Replies normally take milliseconds; this allows for a loaded machine.
 ASK_TIMEOUT_S = 1.0
@@ -145,10 +145,7 @@ class Clocks:
             if state is ProcessState.RUNNING and (node, clock) not in self._skewed
         ]
         candidates = [*await nodes_in_role(self._place, target, candidates)]
-        try:
-            chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTargetError as problem:
-            raise Skipped(str(problem)) from problem
+        chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
             raise Skipped(f"the {clock} clock of {', '.join(chosen)} is already skewed, or the node is not running")

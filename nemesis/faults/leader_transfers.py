@@ -19,7 +19,7 @@ from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import TRANSFER
 from nemesis.schedule import PlannedFault
-from nemesis.targets import Leader, NoTargetError, ask_all, choose, find_leader
+from nemesis.targets import Leader, ask_all, choose, find_leader
 
 #: A transfer takes two round trips. A leader abandons it after an election timeout, and is then asked again.
 MOVE_BUDGET_S = 4.0
@@ -54,10 +54,7 @@ class Transfers:
         states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
         voters = await self._voters(leader)
         able = [node for node in voters if node != leader.node and states[node] is ProcessState.RUNNING]
-        try:
-            chosen = [node for node in choose(target, self._nodes, able, leader.node, draws) if node in able]
-        except NoTargetError as problem:
-            raise Skipped(str(problem)) from problem
+        chosen = [node for node in choose(target, self._nodes, able, leader.node, draws) if node in able]
         if not chosen and tuple(target) == (leader.node,):
             raise Inapplicable(f"{leader.node} {ALREADY_LEADS}")
         if not chosen:

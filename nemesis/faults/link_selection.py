@@ -7,10 +7,9 @@ from dataclasses import dataclass, replace
 
 from cluster.places.base import Link, Place
 from nemesis import other_services, partition_shapes
-from nemesis.injector import Skipped
 from nemesis.schedule import PlannedFault
 from nemesis.spec import PARTITION, SHAPES, FaultSpec
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
+from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,11 +45,8 @@ async def select_links(place: Place, nodes: Sequence[str], planned: PlannedFault
         return LinkSelection(tuple(node for node in nodes if node in touched), links, "cuts")
     draws = planned.draws()
     leader = await find_leader(place, nodes) if _target(spec) in LEADER_TARGETS else None
-    try:
-        candidates = await nodes_in_role(place, _target(spec), nodes)
-        around = choose(_target(spec), nodes, candidates, leader.node if leader else None, draws)
-    except NoTargetError as problem:
-        raise Skipped(str(problem)) from problem
+    candidates = await nodes_in_role(place, _target(spec), nodes)
+    around = choose(_target(spec), nodes, candidates, leader.node if leader else None, draws)
     if spec.shape is None and spec.partition_shape is not None:
         return LinkSelection(around, partition_shapes.isolate(nodes, around), spec.partition_shape)
     if spec.shape is None:

@@ -11,10 +11,10 @@ from dataclasses import replace
 
 from cluster.places.base import Place
 from cluster.places.proxies.client_proxies import ClientProxies
-from nemesis.injector import Fault, Inapplicable, Skipped
+from nemesis.injector import Fault, Inapplicable
 from nemesis.kinds import LOSE_REPLY
 from nemesis.schedule import PlannedFault
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
+from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
 
 #: Connected clients send requests constantly, so a longer silence means that the node has none.
 REPLY_BUDGET_S = 5.0
@@ -37,10 +37,7 @@ class LostReplies:
         assert target is not None
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
         candidates = [*await nodes_in_role(self._place, target, self._nodes)]
-        try:
-            targets = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTargetError as problem:
-            raise Skipped(str(problem)) from problem
+        targets = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
         explicit = replace(planned.spec, target=targets)
         return Fault(planned.id, self.kind, targets, {}, explicit, f"{self.kind} of {','.join(targets)}")
 

@@ -25,7 +25,7 @@ from nemesis.injector import Fault, Skipped
 from nemesis.kinds import MEMBERSHIP
 from nemesis.partition_shapes import majority
 from nemesis.schedule import PlannedFault
-from nemesis.targets import LEADER_BUDGET_S, LEADER_POLL_S, NoTargetError, ask_all, choose
+from nemesis.targets import LEADER_BUDGET_S, LEADER_POLL_S, ask_all, choose
 
 #: A change takes milliseconds, plus an election if the leader is lost. Other faults wait meanwhile.
 CHANGE_BUDGET_S = 2.5
@@ -85,10 +85,7 @@ class MembershipChanges:
         before = await self._known()
         states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
         candidates = [node for node in before.members if self._free(node, states[node])]
-        try:
-            chosen = choose(spec.target, self._nodes, candidates, before.leader, planned.draws())
-        except NoTargetError as problem:
-            raise Skipped(str(problem)) from problem
+        chosen = choose(spec.target, self._nodes, candidates, before.leader, planned.draws())
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
             raise Skipped(f"{before.describe()}; {', '.join(chosen)} can't be removed now")
