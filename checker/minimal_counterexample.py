@@ -18,6 +18,7 @@ import msgspec
 
 from checker.claims import linearizable
 from checker.events import Event
+from checker.grouping import grouped
 from checker.history import OPEN, History, Operation
 from checker.lock import cross_grant_constraints as together
 from checker.lock.sweep import decide
@@ -99,9 +100,7 @@ def _refused_together(operations: Sequence[Operation]) -> bool:
 
 
 def _by_key(operations: Sequence[Operation]) -> dict[str, list[Operation]]:
-    by_key: dict[str, list[Operation]] = {}
-    for one in operations:
-        by_key.setdefault(one.key, []).append(one)
+    by_key = grouped(operations, lambda one: one.key)
     return dict(sorted(by_key.items()))
 
 

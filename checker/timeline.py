@@ -19,6 +19,7 @@ from typing import Any
 import msgspec
 
 from checker.events import NEMESIS, Event
+from checker.grouping import grouped
 from checker.intervals import IntervalIndex
 from checker.verdict import Fault
 from checker.witness_calls import TWO_LOCKS, WITNESS, Call, calls_in
@@ -173,10 +174,7 @@ class Timeline:
 
     @cached_property
     def witnessed_by_key(self) -> Mapping[str, list[Call]]:
-        by_key: dict[str, list[Call]] = {}
-        for call in self.witnessed:
-            by_key.setdefault(call.key, []).append(call)
-        return by_key
+        return grouped(self.witnessed, lambda call: call.key)
 
     def busy_ns(self, start_ns: int, end_ns: int) -> int:
         """Return the nanoseconds of CPU starvation within the interval."""

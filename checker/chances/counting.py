@@ -16,6 +16,7 @@ from checker.claims.catalog import CATALOG, missing
 from checker.events import Event
 from checker.excuses import Excuses
 from checker.faults.exemptions import Exemptions
+from checker.grouping import grouped
 from checker.lock.grant_intervals import reentries
 from checker.operations import OPEN, Operation, is_answered, was_leading
 from checker.options import Options
@@ -137,9 +138,7 @@ def _kinds(occasion: Occasion | None) -> tuple[str, ...]:
 
 
 def _by_key(operations: Sequence[Operation]) -> list[list[Operation]]:
-    by_key: defaultdict[str, list[Operation]] = defaultdict(list)
-    for call in operations:
-        by_key[call.key].append(call)
+    by_key = grouped(operations, lambda call: call.key)
     return list(by_key.values())
 
 

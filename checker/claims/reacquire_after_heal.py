@@ -24,6 +24,7 @@ from checker.explain.finding_messages import FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
+from checker.grouping import grouped
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_stray
@@ -121,7 +122,9 @@ class _Key:
         Cases in which another client may rightly still hold the key are counted in `exempted` instead.
         """
         final = self._exemptions.timeline.final
-        for calls in self._by_client([] if final is None else self._acquires(after=final)):
+        for calls in grouped(
+            [] if final is None else self._acquires(after=final), self._exemptions.impacts.client
+        ).values():
             granted = max((one.index for one in calls if one.outcome == "ok"), default=-1)
             attempts = [one for one in calls if one.index > granted]
             if not attempts or attempts[0].value.get("step") == waits.SERVICE_CHECK:
@@ -161,7 +164,7 @@ class _Key:
 
     def _still_raising(self) -> Operation | None:
         """Return an acquire that raised without a fault, and after which its client never got an answer."""
-        for calls in self._by_client(self._acquires()):
+        for calls in grouped(self._acquires(), self._exemptions.impacts.client).values():
             for call in takewhile(_failed, reversed(calls)):
                 if call.reason is Reason.RAISED and not self._calm.during(call):
                     return call
@@ -226,12 +229,6 @@ class _Key:
         """Return the grant that must end before another client can acquire; None if a permit is still free."""
         permits = self._exemptions.promises.permits
         return sorted(spans, key=lambda span: span.end)[-permits] if len(spans) >= permits else None
-
-    def _by_client(self, calls: Sequence[Operation]) -> list[list[Operation]]:
-        found: dict[int, list[Operation]] = {}
-        for one in calls:
-            found.setdefault(self._exemptions.impacts.client(one), []).append(one)
-        return list(found.values())
 
     def _finding(self, verdict: Verdict, kind: str, headline: str, roles: list[tuple[Operation, str]]) -> Finding:
         key = roles[-1][0].key

@@ -50,6 +50,7 @@ from checker.columns.table import (
 )
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.clock_shifts import declared_shifts
+from checker.grouping import grouped
 from checker.lock import cross_grant_constraints as together
 from checker.lock import overlaps, sweep
 from checker.lock.grant_intervals import LeaseTerms
@@ -185,9 +186,7 @@ def _refused(
 
 def operations_by_key(operations: Sequence[Operation]) -> dict[str, list[Operation]]:
     """Group operations by key, like `History.by_key`."""
-    by_key: dict[str, list[Operation]] = {}
-    for operation in sorted(operations, key=lambda operation: operation.index):
-        by_key.setdefault(operation.key, []).append(operation)
+    by_key = grouped(sorted(operations, key=lambda operation: operation.index), lambda operation: operation.key)
     return dict(sorted(by_key.items()))
 
 

@@ -56,6 +56,7 @@ from checker.faults.threats import STARVATION as STARVATION
 from checker.faults.threats import Threat as Threat
 from checker.faults.threats import doubted as doubted
 from checker.faults.tolerated_faults import ToleratedFaults
+from checker.grouping import grouped
 from checker.intervals import IntervalIndex, Postponements, indexed
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
@@ -464,9 +465,7 @@ class Exemptions:
 
     @cached_property
     def _keys(self) -> dict[str, KeyEvidence]:
-        by_key: dict[str, list[Operation]] = {}
-        for one in self._operations:
-            by_key.setdefault(one.key, []).append(one)
+        by_key = grouped(self._operations, lambda one: one.key)
         return {key: KeyEvidence(operations) for key, operations in by_key.items()}
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from checker.check import check as check_history
 from checker.claims import availability, mutual_exclusion, release_answers
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.grouping import grouped
 from checker.history import Event, History, Operation
 from checker.lock.grant_intervals import LeaseTerms
 from checker.options import Options, OptionsError
@@ -93,9 +94,7 @@ def _exclusion(joined: MergedRecording, recording: Recording, assumptions: Assum
     judged = [one for one in joined.history.operations if not _granted(one) or one.lease_ns is not None]
     timeline = Timeline.of(())
     terms = LeaseTerms(assumptions.clock_error)
-    by_clock: dict[str, list[Operation]] = {}
-    for one in judged:
-        by_clock.setdefault(_clock(one, joined, recording), []).append(one)
+    by_clock = grouped(judged, lambda one: _clock(one, joined, recording))
     parts = [
         mutual_exclusion.check(
             _part(joined.history, operations),
@@ -124,9 +123,7 @@ def _clock(one: Operation, joined: MergedRecording, recording: Recording) -> str
 
 
 def _part(history: History, operations: Sequence[Operation]) -> History:
-    by_key: dict[str, list[Operation]] = {}
-    for one in operations:
-        by_key.setdefault(one.key, []).append(one)
+    by_key = grouped(operations, lambda one: one.key)
     return replace(history, operations=operations, by_key=by_key)
 
 

@@ -28,6 +28,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from checker.events import Event, HistoryError
+from checker.grouping import grouped
 from checker.history import History, Operation
 from checker.operations import LOST, NANOSECONDS_PER_MS, OPEN, TIME_NS_MAX, operation_of
 from checker.recordings.calls import Call, Outcome, Recording
@@ -214,9 +215,7 @@ def _unreleased_ends(recording: Recording, released: Container[str | None]) -> d
 
 def _lanes(calls: Iterable[Call]) -> list[list[Call]]:
     """Split each client's calls into as few non-overlapping sequences as needed, one per history process."""
-    clients: dict[tuple[int, int], list[Call]] = {}
-    for call in sorted(calls, key=attrgetter("began")):
-        clients.setdefault((call.writer, call.by), []).append(call)
+    clients = grouped(sorted(calls, key=attrgetter("began")), lambda call: (call.writer, call.by))
     lanes: list[list[Call]] = []
     for own in clients.values():
         if all(one.ended is not None and one.ended < other.began for one, other in pairwise(own)):

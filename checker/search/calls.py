@@ -6,6 +6,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from checker.grouping import grouped
+
 #: The end of a call of unknown outcome. Larger than any position.
 OPEN = 1 << 62
 
@@ -66,7 +68,4 @@ def _shown(value: Any) -> str:
 
 def by_key(calls: Iterable[Call]) -> dict[Any, list[Call]]:
     """Group the calls by key, sorted by start."""
-    found: dict[Any, list[Call]] = {}
-    for call in sorted(calls, key=lambda call: call.start):
-        found.setdefault(call.key, []).append(call)
-    return found
+    return grouped(sorted(calls, key=lambda call: call.start), lambda call: call.key)

@@ -13,6 +13,7 @@ from pathlib import Path
 from checker import Finding
 from checker.claims import ghost_locks, semaphore_permits
 from checker.faults import unseen_syncs
+from checker.grouping import grouped
 from checker.history import NEMESIS, OPEN, History, Operation
 from checker.operations import STACK
 from checker.timeline import NANOSECONDS
@@ -49,9 +50,7 @@ class Recorded:
 
     @cached_property
     def cluster(self) -> Cluster:
-        by_key: dict[str, list[Operation]] = {}
-        for call in self.view.operations:
-            by_key.setdefault(call.key, []).append(call)
+        by_key = grouped(self.view.operations, lambda call: call.key)
         history = History(self.view.events, self.view.operations, by_key)
         return Cluster.at(self.finding, history, self.view.options.promises)
 

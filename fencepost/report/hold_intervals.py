@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from checker.check import exemptions_of
+from checker.grouping import grouped
 from checker.lock import overlaps
 from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant
 from checker.lock.sharing_policies import Permits, ReadersAndWriters
@@ -44,9 +45,7 @@ class Grant:
 def grants_of(operations: Sequence[Operation], timeline: Timeline, options: Options, end: int) -> list[Grant]:
     """Return the grants as the checker sees them under these options, by start time. The history ends at `end` ns."""
     exemptions = exemptions_of(operations, timeline, options)
-    by_key: dict[str, list[Operation]] = {}
-    for one in operations:
-        by_key.setdefault(one.key, []).append(one)
+    by_key = grouped(operations, lambda one: one.key)
     grants = (
         grant
         for of_key in by_key.values()

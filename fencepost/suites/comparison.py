@@ -18,6 +18,7 @@ from typing import Any
 
 import msgspec
 
+from checker.grouping import grouped
 from cluster.code_identity import build_digests
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
@@ -280,11 +281,8 @@ def rates(runs: Iterable[Run]) -> dict[str, Rate]:
 
 
 def _by_scenario(runs: Iterable[Run]) -> dict[str, list[Run]]:
-    found: dict[str, list[Run]] = {}
-    for run in runs:
-        if run.verdict in ("valid", "invalid") and run.exit_code != Exit.COVERAGE:
-            found.setdefault(run.scenario, []).append(run)
-    return found
+    judged = (run for run in runs if run.verdict in ("valid", "invalid") and run.exit_code != Exit.COVERAGE)
+    return grouped(judged, lambda run: run.scenario)
 
 
 def _rate(runs: Sequence[Run]) -> Rate:

@@ -23,6 +23,7 @@ from starlette.responses import FileResponse, HTMLResponse, PlainTextResponse, R
 from starlette.routing import Route
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from checker.grouping import grouped
 from fencepost.findings import accepted
 from fencepost.findings import storage as findings
 from fencepost.findings.accepted import Accepted
@@ -164,10 +165,8 @@ class Pages:
         return FileResponse(self._findings / self._finding(request).id / "picture.svg", media_type="image/svg+xml")
 
     async def releases(self, request: Request) -> Response:
-        by_version: dict[str, list[Run]] = {}
-        for run in reversed(self._runs.all()):
-            if run.label:
-                by_version.setdefault(run.label, []).append(run)
+        labelled = (run for run in reversed(self._runs.all()) if run.label)
+        by_version = grouped(labelled, lambda run: str(run.label))
         rates = {version: comparison.rates(runs) for version, runs in by_version.items()}
         versions = list(rates)
         before, after = (name if name in rates else None for name in _wanted(request, ("a", "b")).values())

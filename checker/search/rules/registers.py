@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from checker.grouping import grouped
 from checker.search.calls import Call
 from checker.search.models import Model, Register, hashable
 from checker.search.rules.contradiction import Contradiction
@@ -25,10 +26,8 @@ def decide(calls: Sequence[Call], model: Model) -> bool | Contradiction | None:
                 return None
             if makers.setdefault(_made(call), call) is not call:
                 return None
-    reads: dict[Any, list[Call]] = {}
-    for call in calls:
-        if call.f == "read" and call.outcome == "ok" and not model.says_nothing(call):
-            reads.setdefault(hashable(call.result), []).append(call)
+    answered = (call for call in calls if call.f == "read" and call.outcome == "ok" and not model.says_nothing(call))
+    reads = grouped(answered, lambda call: hashable(call.result))
     found = _decide(makers, reads, model)
     if found is not True and any(model.may_begin_with(value) for value in makers):
         return None

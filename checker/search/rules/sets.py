@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from checker.grouping import grouped
 from checker.search.calls import Call
 from checker.search.models import Model, hashable
 from checker.search.rules.contradiction import Contradiction
@@ -23,10 +24,8 @@ def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
                 return None
         elif call.f != "read":
             return None
-    shown: dict[frozenset[Any], list[Call]] = {}
-    for call in calls:
-        if call.f == "read" and call.outcome == "ok":
-            shown.setdefault(frozenset(map(hashable, call.result or ())), []).append(call)
+    answered = (call for call in calls if call.f == "read" and call.outcome == "ok")
+    shown = grouped(answered, lambda call: frozenset(map(hashable, call.result or ())))
     latest: Call | None = None
     before: frozenset[Any] = frozenset()
     witness: Call | None = None

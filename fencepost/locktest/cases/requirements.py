@@ -22,6 +22,7 @@ from checker import Results, operations, run_warnings
 from checker.claims import acquire_timeouts
 from checker.error_reasons import UNABLE, Reason
 from checker.faults.disturbed_time import covered_ns
+from checker.grouping import grouped
 from checker.history import OPEN, History, Operation
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import SINGLE_USE, is_answered
@@ -63,10 +64,7 @@ class Evidence:
 
     @cached_property
     def _by_step(self) -> dict[str | None, list[Operation]]:
-        calls: dict[str | None, list[Operation]] = {}
-        for one in self.history.operations:
-            calls.setdefault(one.value.get(STEP), []).append(one)
-        return calls
+        return grouped(self.history.operations, lambda one: one.value.get(STEP))
 
 
 class Absent(str):

@@ -23,6 +23,7 @@ from typing import NamedTuple
 
 from checker import Finding
 from checker.faults.exemptions import STARVATION
+from checker.grouping import grouped
 from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.judging import confirmation, doubts
 from fencepost.locktest.judging.run_log import Run, RunLog
@@ -142,7 +143,7 @@ def _value(job: Job, *, first_of_kind: bool, limited: bool) -> Value:
 
 def _wanted(planned: Sequence[Job], done: Sequence[Done], running: Collection[Job], log: RunLog) -> list[Job]:
     """Return the next run of each planned case that needs one, and whose question has reruns left."""
-    history = _by_case(done)
+    history = grouped(done, lambda one: one.job.name)
     spent = _spent(done, running, log)
     busy = {job.name for job in running}
     is_repeated = cache(partial(confirmation.is_repeated, log))
@@ -159,13 +160,6 @@ def _wanted(planned: Sequence[Job], done: Sequence[Done], running: Collection[Jo
         if chosen.question and not chosen.confirms:
             spent[chosen.question] += 1
     return wanted
-
-
-def _by_case(done: Sequence[Done]) -> dict[str, list[Done]]:
-    by_case: dict[str, list[Done]] = {}
-    for one in done:
-        by_case.setdefault(one.job.name, []).append(one)
-    return by_case
 
 
 def _spent(done: Sequence[Done], running: Collection[Job], log: RunLog) -> Counter[Hashable]:
@@ -277,6 +271,6 @@ def _lacked_cpu(history: _History, log: RunLog) -> bool:
 
 def undecided_for_lack_of_cpu(done: Sequence[Done], log: RunLog) -> list[Job]:
     """Return the latest job of each case that starvation has left without a result."""
-    histories = map(_History, _by_case(done).values())
+    histories = map(_History, grouped(done, lambda one: one.job.name).values())
     undecided = (one for one in histories if confirmation.wants_repeat(log, one.last.run.name))
     return [history.last.job for history in undecided if _lacked_cpu(history, log)]
