@@ -30,12 +30,12 @@ def document(path: Path) -> dict[str, Any]:
     return found if isinstance(found, dict) else {}
 
 
-def masked_json(document: Any, *, ensure_ascii: bool = False) -> str:
+def masked_json(document: Any) -> str:
     """Return a document as one line of JSON, with its secrets masked."""
-    text = json.dumps(document, ensure_ascii=ensure_ascii)
+    text = json.dumps(document, ensure_ascii=False)
     if redaction.mask(text) == text:
         return text
-    return json.dumps(redaction.mask_document(document), ensure_ascii=ensure_ascii)
+    return json.dumps(redaction.mask_document(document), ensure_ascii=False)
 
 
 def write_json(path: Path, document: Any) -> None:

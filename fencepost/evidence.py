@@ -64,10 +64,6 @@ class Evidence:
         """Whether the replay has been tried, and has never missed the bug."""
         return self.failures == self.chances >= SAMPLE
 
-    def is_gone(self, risk: Risk) -> bool:
-        """Return whether the clean runs are too many to be luck."""
-        return self.runs_left(risk) == 0
-
     def runs_left(self, risk: Risk) -> int | None:
         """Return how many further clean runs show that the bug is gone; None if no number does."""
         if not self.failures:

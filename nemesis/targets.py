@@ -86,6 +86,12 @@ async def nodes_in_role(
         await asyncio.sleep(LEADER_POLL_S)
 
 
+async def leader_for(place: Place, nodes: Collection[str], target: str | Sequence[str]) -> str | None:
+    """Return the leading node, if `target` depends on it."""
+    leader = await find_leader(place, nodes) if target in LEADER_TARGETS else None
+    return leader.node if leader else None
+
+
 async def find_leader(place: Place, nodes: Collection[str], budget_s: float = LEADER_BUDGET_S) -> Leader | None:
     """Return the leader with the highest term, retrying until no node reports a higher term. After `budget_s`, return
     the best known one, which may be about to be deposed, or None."""

@@ -21,7 +21,7 @@ from fencepost.results.result import Result
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import sanity_checks, tolerance
+from fencepost.suites import sanity_checks
 from fencepost.suites.summary import Summary as Suite
 from fencepost.suites.summary import result_of
 
@@ -111,7 +111,7 @@ class Assessment:
     @property
     def distrust(self) -> list[str]:
         entries = [run.entry for run in self.runs]
-        reasons = [*sanity_checks.problems(entries), *tolerance.doubts(entries)]
+        reasons = list(sanity_checks.problems(entries))
         return reasons or ([] if self._real else ["only scenarios with deliberate bugs were run"])
 
     @cached_property

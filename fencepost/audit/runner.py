@@ -32,7 +32,7 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError, release_artefacts
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import index, server_data
-from fencepost.suites import comparison, runner, tolerance
+from fencepost.suites import comparison, runner, sanity_checks
 from fencepost.suites import entry_runner as suite
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
@@ -75,7 +75,7 @@ def run(
     replayed = BugReplays(out, subject, real, console, journal.interrupted)
     for report in before.reports if before else ():
         replayed.add(report)
-    entries = [tolerance.safety_only(entry) if only_safety else entry for entry in (*entries, *replayed.entries)]
+    entries = [sanity_checks.safety_only(entry) if only_safety else entry for entry in (*entries, *replayed.entries)]
     (store / "latest").unlink(missing_ok=True)
     if not keep_data:
         server_data.discard_in_store(store)

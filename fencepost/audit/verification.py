@@ -38,7 +38,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, release_artefacts
 from fencepost.store import index
-from fencepost.suites import tolerance
+from fencepost.suites import sanity_checks
 from fencepost.suites.entry_runner import entry_of
 from workloads.script_thread_mapping import STEP
 
@@ -224,7 +224,7 @@ def _listed_runs(
             found.problems.append(
                 f"{listed.name}: the statement says {listed.status}, but its run gives {entry.status}"
             )
-        entry = tolerance.safety_only(entry) if stated.fail_on == "safety" else entry
+        entry = sanity_checks.safety_only(entry) if stated.fail_on == "safety" else entry
         try:
             audited.append(AuditedRun.of(entry, subject.digest.get("sha256", ""), planted=listed.planted))
         except (ScenarioError, UserError) as problem:

@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from checker import severity
-from checker.claims import catalog
+from checker.claims.catalog import rank as rank
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding, Verdict
 from fencepost.diagnosis import first_violations
@@ -79,11 +79,6 @@ class Explanation:
     def moments(self) -> list[int]:
         """The times of the steps, in ns."""
         return [step.time for step in self.steps]
-
-
-def rank(claim: str) -> int:
-    """Return a claim's priority when choosing which violation to explain; lower comes first."""
-    return catalog.rank(claim)
 
 
 def _violations(results: AnyResults, claim: str | None) -> list[tuple[str, Finding]]:

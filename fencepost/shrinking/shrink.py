@@ -26,10 +26,9 @@ from itertools import islice
 
 from checker.claims import asserted
 from cluster.plurals import counted
-from cluster.registry import UnknownNameError
 from fencepost.fuzzing.simulated.simulated_run import SimulatedRun, simulate
+from fencepost.fuzzing.simulated.variants import is_valid
 from fencepost.scenario import Expectation, Scenario
-from fencepost.scenario.rules.validation import rule_violations
 from fencepost.shrinking.candidates import FIRST_ON_REAL_NODES, PASSES, earlier_end
 from nemesis.spec import FaultSpec
 from workloads.spec import Step as WorkloadStep
@@ -238,13 +237,6 @@ def shrinkable(violated: Sequence[str]) -> list[str]:
 def no_violation_message(claim: str | None) -> str:
     """Return the message for a run that does not violate `claim` or, for None, violates no claim."""
     return "no check fails" if claim is None else f"{claim} is not violated"
-
-
-def is_valid(scenario: Scenario) -> bool:
-    try:
-        return not any(True for _ in rule_violations(scenario))
-    except UnknownNameError:
-        return False
 
 
 def operations(run: SimulatedRun) -> int:

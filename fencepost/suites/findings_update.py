@@ -23,7 +23,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError, read
-from fencepost.suites import acceptances, sanity_checks, tolerance
+from fencepost.suites import acceptances, sanity_checks
 from fencepost.suites.acceptances import Acceptance, Condition
 from fencepost.suites.entry_tests import is_test
 from fencepost.suites.leads import Lead, brief
@@ -230,7 +230,7 @@ def conclude(
     def tolerated_as(symptoms: Sequence[storage.Shown]) -> str | None:
         if not (unknown := [shown.claim for shown in symptoms if not is_known(shown)]):
             return symptoms[0].finding
-        return tolerance.AVAILABILITY_ONLY if only_safety and not any(map(is_safety, unknown)) else None
+        return sanity_checks.AVAILABILITY_ONLY if only_safety and not any(map(is_safety, unknown)) else None
 
     marked = list(entries)
     filed = {}
@@ -241,9 +241,9 @@ def conclude(
             known_ids = dict.fromkeys(symptom.finding for symptom in shown if is_known(symptom))
             marked[place] = replace(entries[place], known=", ".join(known_ids) or None)
     if only_safety:
-        marked = list(map(tolerance.safety_only, marked))
+        marked = list(map(sanity_checks.safety_only, marked))
     found = _with_leads(replace(found, filed=filed), entries, findings)
-    distrust = (*sanity_checks.problems(entries), *tolerance.doubts(marked))
+    distrust = tuple(sanity_checks.problems(marked))
     return Summary(name, tuple(marked), distrust, _problems(update, entries), interrupted), found
 
 

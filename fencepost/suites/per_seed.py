@@ -114,10 +114,10 @@ class Search:
 
 
 def _ran(job: Job, entry: Entry) -> JobResult:
-    claims = (entry.results or {}).get("claims", {})
-    violated = tuple(name for name, claim in claims.items() if claim["verdict"] == Verdict.INVALID)
-    verdict = str(Verdict.worst(Verdict(claim["verdict"]) for name, claim in claims.items() if name != COVERAGE))
-    coverage = (entry.results or {}).get("coverage", {})
-    gaps = RunGaps.of(entry.name, entry.results) if claims else None
+    results = results_of(entry.results)
+    verdict = str(Verdict.worst(claim.verdict for name, claim in results.claims.items() if name != COVERAGE))
+    gaps = RunGaps.of(entry.name, entry.results) if results.claims else None
     failure = entry.message if entry.status in (Status.HARNESS, Status.BAD_FILE, Status.NOT_RUN) else None
-    return JobResult(entry.name, job.place, violated, verdict, 0.0, coverage, entry.message, failure, gaps=gaps)
+    return JobResult(
+        entry.name, job.place, results.violated, verdict, 0.0, results.coverage, entry.message, failure, gaps=gaps
+    )

@@ -1,18 +1,26 @@
 """Checks that a passing suite actually tested something.
 
 A suite fails as not trustworthy if no run reached a verdict, a run never granted or never released a lock, none of the
-planned faults took effect, or a planted bug (a scenario that expects a violation) was not found.
+planned faults took effect, or a planted bug (a scenario that expects a violation) was not found. A violation may be
+tolerated, because it is known or only about availability, but that does not hide what else its run lacks.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
+from checker import Verdict
+from checker.severity import is_safety
 from cluster.plurals import counted
 from fencepost.results.of_run import below_floor
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.suites import entry_tests
+from fencepost.suites.summary import claims_with, violated
 
+#: `Entry.known` of a run that passes only because the suite fails on safety alone.
+AVAILABILITY_ONLY = "of availability only"
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.UNMET, Status.COVERAGE})
 
 
@@ -34,3 +42,28 @@ def problems(entries: Sequence[Entry]) -> Iterator[str]:
     missed = sorted({entry.name for entry in entries if entry.planted and entry.status is Status.UNMET})
     if missed:
         yield f"a deliberate bug was not found: {', '.join(missed)}"
+    for entry in entries:
+        if entry.known is not None and (reason := next(_gaps(entry), None)):
+            yield f"{entry.name}: {reason}"
+
+
+def safety_only(entry: Entry) -> Entry:
+    """Return the entry, marked so that it does not fail the suite if it violates no safety claim."""
+    claims = violated(entry)
+    harmless = entry.status is Status.VIOLATION and claims and not any(map(is_safety, claims))
+    return replace(entry, known=entry.known or AVAILABILITY_ONLY) if harmless else entry
+
+
+def _gaps(entry: Entry) -> Iterator[str]:
+    """Yield the reasons why a run whose violations are tolerated would not have passed without them either."""
+    if entry_tests.is_test(entry):
+        yield from entry_tests.gaps(entry)
+        return
+    if failure := entry.run.get("failure"):
+        yield failure
+    if entry.run.get("interrupted"):
+        yield "the run was interrupted"
+    if undecided := [*claims_with([entry], Verdict.UNKNOWN)]:
+        yield f"no verdict on {', '.join(undecided)}"
+    if entry.known == AVAILABILITY_ONLY:  # a known bug may be why a run does little; that was accepted with it
+        yield from below_floor(entry.results).values()

@@ -21,7 +21,7 @@ from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.partition_shapes import majority, minority
 from nemesis.schedule import PlannedFault
-from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
+from nemesis.targets import choose, leader_for, nodes_in_role
 
 #: How long a probe must fail to prove a cut. This time is always spent in full.
 CUT_TIMEOUT_S = 0.3
@@ -180,11 +180,11 @@ class ClientPartitions:
     async def prepare(self, planned: PlannedFault) -> Fault:
         target = planned.spec.target
         assert target is not None
-        leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
+        leader = await leader_for(self._place, self._nodes, target)
         cut = self._cut()
         candidates = [node for node in self._nodes if node not in cut]
         candidates = [*await nodes_in_role(self._place, target, candidates)]
-        chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
+        chosen = choose(target, self._nodes, candidates, leader, planned.draws())
         targets = tuple(await self._reached([node for node in chosen if node in candidates], PASS_TIMEOUT_S))
         if not targets:
             raise Skipped(f"clients could not reach {', '.join(chosen)} even before the partition")

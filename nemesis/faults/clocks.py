@@ -24,7 +24,7 @@ from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLOCK
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
-from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
+from nemesis.targets import choose, leader_for, nodes_in_role
 
 #: Replies normally take milliseconds; this allows for a loaded machine.
 ASK_TIMEOUT_S = 1.0
@@ -137,7 +137,7 @@ class Clocks:
         spec = planned.spec
         clock, target = Clock(str(spec.given()["clock"])), spec.target
         assert target is not None
-        leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
+        leader = await leader_for(self._place, self._nodes, target)
         states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
         candidates = [
             node
@@ -145,7 +145,7 @@ class Clocks:
             if state is ProcessState.RUNNING and (node, clock) not in self._skewed
         ]
         candidates = [*await nodes_in_role(self._place, target, candidates)]
-        chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
+        chosen = choose(target, self._nodes, candidates, leader, planned.draws())
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
             raise Skipped(f"the {clock} clock of {', '.join(chosen)} is already skewed, or the node is not running")

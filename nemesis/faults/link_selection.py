@@ -9,7 +9,7 @@ from cluster.places.base import Link, Place
 from nemesis import other_services, partition_shapes
 from nemesis.schedule import PlannedFault
 from nemesis.spec import PARTITION, SHAPES, FaultSpec
-from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
+from nemesis.targets import choose, leader_for, nodes_in_role
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,9 +44,9 @@ async def select_links(place: Place, nodes: Sequence[str], planned: PlannedFault
         touched = {node for link in links for node in link}
         return LinkSelection(tuple(node for node in nodes if node in touched), links, "cuts")
     draws = planned.draws()
-    leader = await find_leader(place, nodes) if _target(spec) in LEADER_TARGETS else None
+    leader = await leader_for(place, nodes, _target(spec))
     candidates = await nodes_in_role(place, _target(spec), nodes)
-    around = choose(_target(spec), nodes, candidates, leader.node if leader else None, draws)
+    around = choose(_target(spec), nodes, candidates, leader, draws)
     if spec.shape is None and spec.partition_shape is not None:
         return LinkSelection(around, partition_shapes.isolate(nodes, around), spec.partition_shape)
     if spec.shape is None:

@@ -14,7 +14,7 @@ from cluster.places.proxies.client_proxies import ClientProxies
 from nemesis.injector import Fault, Inapplicable
 from nemesis.kinds import LOSE_REPLY
 from nemesis.schedule import PlannedFault
-from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
+from nemesis.targets import choose, leader_for, nodes_in_role
 
 #: Connected clients send requests constantly, so a longer silence means that the node has none.
 REPLY_BUDGET_S = 5.0
@@ -35,9 +35,9 @@ class LostReplies:
     async def prepare(self, planned: PlannedFault) -> Fault:
         target = planned.spec.target
         assert target is not None
-        leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
+        leader = await leader_for(self._place, self._nodes, target)
         candidates = [*await nodes_in_role(self._place, target, self._nodes)]
-        targets = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
+        targets = choose(target, self._nodes, candidates, leader, planned.draws())
         explicit = replace(planned.spec, target=targets)
         return Fault(planned.id, self.kind, targets, {}, explicit, f"{self.kind} of {','.join(targets)}")
 

@@ -19,7 +19,7 @@ from nemesis.injector import Fault, Skipped
 from nemesis.kinds import STARVE
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
-from nemesis.targets import LEADER_TARGETS, choose, find_leader, nodes_in_role
+from nemesis.targets import choose, leader_for, nodes_in_role
 
 #: The measurement windows before and after the limit. They span several quota periods, as the quota is an average.
 BEFORE_S = 0.3
@@ -43,11 +43,11 @@ class ResourceStarvation:
     async def prepare(self, planned: PlannedFault) -> Fault:
         target = planned.spec.target
         assert target is not None
-        leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
+        leader = await leader_for(self._place, self._nodes, target)
         states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
         candidates = [node for node, state in states.items() if state is ProcessState.RUNNING]
         candidates = [*await nodes_in_role(self._place, target, candidates)]
-        chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
+        chosen = choose(target, self._nodes, candidates, leader, planned.draws())
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
             raise Skipped(f"nothing to starve: {', '.join(f'{node} is {states[node]}' for node in chosen)}")

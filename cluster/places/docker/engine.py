@@ -27,6 +27,7 @@ from cluster.errors import PlaceError
 from cluster.places.docker import cli_context
 from cluster.places.ownership_markers import Harness
 from cluster.places.processes import log_limits
+from cluster.plurals import counted
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -126,12 +127,8 @@ class RunResources:
 
     @property
     def what(self) -> str:
-        volumes = f", {_count(self.volumes, 'volume')}" if self.volumes else ""
-        return f"{_count(self.containers, 'container')}{volumes} and {_count(self.networks, 'network')}"
-
-
-def _count(things: Sequence[object], noun: str) -> str:
-    return f"{len(things)} {noun}{'' if len(things) == 1 else 's'}"
+        volumes = f", {counted(len(self.volumes), 'volume')}" if self.volumes else ""
+        return f"{counted(len(self.containers), 'container')}{volumes} and {counted(len(self.networks), 'network')}"
 
 
 def resources(client: docker.DockerClient, run: str | None = None) -> list[RunResources]:

@@ -69,7 +69,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
     if seed >= UNUSUAL_FROM:
         drawn = with_edge_cases(drawn, draws)
     drawn = _with_bounds_for(scenario.nemesis, drawn)
-    return drawn if _sound(drawn) else plain
+    return drawn if is_valid(drawn) else plain
 
 
 def is_short(plan: Scenario) -> bool:
@@ -118,7 +118,7 @@ def mutate(scenario: Scenario, number: int) -> Scenario:
         case _:
             drawn = replace(seeded, nemesis=tuple(fault for fault in scenario.nemesis if draws.random() < 0.7))
     drawn = _with_bounds_for(scenario.nemesis, drawn)
-    return drawn if _sound(drawn) else seeded
+    return drawn if is_valid(drawn) else seeded
 
 
 def _workload(spec: WorkloadSpec, draws: random.Random) -> WorkloadSpec:
@@ -167,7 +167,7 @@ def _at_a_transition(draws: random.Random) -> FaultSpec:
     )
 
 
-def _sound(scenario: Scenario) -> bool:
+def is_valid(scenario: Scenario) -> bool:
     try:
         return not any(True for _ in rule_violations(scenario))
     except UnknownNameError:

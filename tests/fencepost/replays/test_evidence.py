@@ -15,9 +15,9 @@ def test_the_clean_runs_for_each_risk(failures, chances, needed):
 
 def test_clean_runs_add_up_until_a_failure_makes_them_misses():
     waiting = Evidence(3, 3).with_clean(4).with_clean(5)
-    assert [waiting.with_clean(runs).is_gone(Risk.NIGHTLY) for runs in (0, 1)] == [False, True]
+    assert [waiting.with_clean(runs).runs_left(Risk.NIGHTLY) == 0 for runs in (0, 1)] == [False, True]
     assert waiting.with_bug(1, 1) == Evidence(4, 13)
 
 
 def test_a_replay_that_has_never_failed_proves_nothing():
-    assert not Evidence(clean=10_000).is_gone(Risk.ONCE)
+    assert Evidence(clean=10_000).runs_left(Risk.ONCE) is None
