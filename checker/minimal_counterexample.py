@@ -18,6 +18,7 @@ import msgspec
 
 from checker.claims import linearizable
 from checker.events import Event
+from checker.explain.linearizability_cycles import shows_token
 from checker.grouping import grouped
 from checker.history import OPEN, History, Operation
 from checker.lock import cross_grant_constraints as together
@@ -147,7 +148,7 @@ def _with_helpers(operations: Sequence[Operation], kept: Sequence[Operation]) ->
     if saw_held:
         # Tokens below one that was shown before the first of these refusals began had already ended.
         begins = min(one.index for one in saw_held)
-        before = [one for one in operations if _shows(one) and one.token is not None and one.end <= begins]
+        before = [one for one in operations if shows_token(one) and one.token is not None and one.end <= begins]
         witness = max(before, key=lambda one: one.token or 0, default=None)
         if witness is not None:
             indices.add(witness.index)
@@ -155,7 +156,7 @@ def _with_helpers(operations: Sequence[Operation], kept: Sequence[Operation]) ->
             least = witness.token
     ends = max((one.end for one in saw_held), default=-1)
     owned = {one.token for one in operations if one.f == "acquire" and one.outcome == "ok"}
-    ownerless = [one for one in kept if _shows(one) and one.token is not None and one.token not in owned]
+    ownerless = [one for one in kept if shows_token(one) and one.token is not None and one.token not in owned]
     last = max((one.end for one in (*saw_held, *ownerless)), default=-1)
 
     def helps(one: Operation) -> bool:
@@ -166,10 +167,6 @@ def _with_helpers(operations: Sequence[Operation], kept: Sequence[Operation]) ->
         return one.token in shown or (one.index < ends and (least is None or (one.token or 0) >= least))
 
     return [one for one in operations if one.index in indices or helps(one)]
-
-
-def _shows(one: Operation) -> bool:
-    return one.outcome == "ok" and one.f in ("acquire", "release", "renew", "inspect")
 
 
 def of_finding(finding: Finding, history: History) -> list[Event]:

@@ -19,6 +19,7 @@ from heapq import heappop, heappush
 
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, completed_s, invoked_s
 from checker.history import History, Operation
+from checker.lock.precedence import token_of
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "resource"
@@ -103,10 +104,10 @@ def _stale(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operati
             continue
         while open_until and open_until[0][0] < operation.index:
             done = operations[heappop(open_until)[1]]
-            if largest is None or _token(done) > _token(largest):
+            if largest is None or token_of(done) > token_of(largest):
                 largest = done
         heappush(open_until, (operation.end, position))
-        if largest is not None and _token(largest) > _token(operation):
+        if largest is not None and token_of(largest) > token_of(operation):
             yield largest, operation
 
 
@@ -126,8 +127,3 @@ def finding(accepted: Operation, stale: Operation, narrator: FindingBuilder) -> 
     ]
     data = {"kind": "stale-write", "tokens": [accepted.token, stale.token]}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=stale.key, data=data)
-
-
-def _token(operation: Operation) -> int:
-    assert operation.token is not None
-    return operation.token

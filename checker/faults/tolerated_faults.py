@@ -109,7 +109,7 @@ class ToleratedFaults:
         """Return when (ns) a node that the waiter can use first served a call that began after `since`, or FOREVER."""
         calls = between(self.operations, since, waiter.last_time, lambda call: call.invoke.time)
         usable = (call for call in calls if call.node == waiter.node or not self._is_pinned)
-        served = (call for call in usable if call.outcome == "ok" and call.f != LOST and _is_prompt(call))
+        served = (call for call in usable if call.outcome == "ok" and call.f != LOST and is_prompt(call))
         return next((call.last_time for call in served), FOREVER)
 
     def _asked_during(self, key: str, node: str, start: int, end: int) -> bool:
@@ -119,7 +119,7 @@ class ToleratedFaults:
     @cached_property
     def _by_key_and_node(self) -> dict[tuple[str, str | None], IntervalIndex[tuple[int, int]]]:
         periods = defaultdict(list)
-        refusing = {call.key for call in self.operations if call.outcome != "ok" or not _is_prompt(call)}
+        refusing = {call.key for call in self.operations if call.outcome != "ok" or not is_prompt(call)}
         for call in self.operations:
             if call.key in refusing:
                 periods[call.key, call.node].append((call.invoke.time, call.last_time))
@@ -129,7 +129,7 @@ class ToleratedFaults:
     def _prompt_grants(self) -> defaultdict[str | None, list[Operation]]:
         grants = defaultdict(list)
         for call in self.operations:
-            if (call.f, call.outcome) == ("acquire", "ok") and _is_prompt(call):
+            if (call.f, call.outcome) == ("acquire", "ok") and is_prompt(call):
                 grants[call.node].append(call)
         return grants
 
@@ -209,5 +209,5 @@ class ToleratedFaults:
         return len(crossing) == whole and all(fault.nodes.intersection(link) for link in fault.cuts)
 
 
-def _is_prompt(call: Operation) -> bool:
+def is_prompt(call: Operation) -> bool:
     return call.last_time - call.invoke.time < DETECTION_NS

@@ -7,11 +7,12 @@ from enum import Enum, auto
 from functools import cache, cached_property
 from itertools import groupby
 
-from checker.bounds import DETECTION_NS, SETTLE_NS
+from checker.bounds import SETTLE_NS
 from checker.claims.possible_holds import Span, by_period, spans_of_key
 from checker.claims.unexpected_exceptions import proper_calls
 from checker.error_reasons import Reason
 from checker.faults.disturbed_time import DisturbedTime
+from checker.faults.tolerated_faults import is_prompt
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant
@@ -98,7 +99,7 @@ class Replies:
                 is_raising = [call.reason is Reason.RAISED for call in own]
                 raising = own[len(own) - [*is_raising[::-1], False].index(False) :]
                 if raising and self._met_fault(raising[0]):
-                    found.update(call.index for call in raising[1:] if _is_immediate(call))
+                    found.update(call.index for call in raising[1:] if is_prompt(call))
         return found
 
     def _met_fault(self, call: Operation) -> bool:
@@ -123,8 +124,3 @@ class Replies:
                     found.update(call.index for call in calls)
                 previous = calls[-1].reason
         return found
-
-
-def _is_immediate(call: Operation) -> bool:
-    """Return whether the call ended too soon to have waited for a server."""
-    return call.last_time - call.invoke.time < DETECTION_NS

@@ -64,7 +64,7 @@ class FileCorruptions(ProcessFaults):
         return "; ".join(f"{what}; {how}" for what, how in zip(done, taken, strict=True))
 
     async def _change(self, fault: Fault, node: str) -> str:
-        place, spec = _capable(self._place), fault.explicit
+        place, spec = data_access(self._place), fault.explicit
         files = await place.read_data(node)
         pattern = str(spec.given()["file"])
         used = {name: len(data.rstrip(b"\0")) for name, data in sorted(files.items()) if fnmatchcase(name, pattern)}
@@ -110,7 +110,7 @@ class FileCorruptions(ProcessFaults):
         kept = self._kept.get(node)
         if kept is not None:
             await self._place.kill_node(node)
-            await _capable(self._place).replace_data(node, kept)
+            await data_access(self._place).replace_data(node, kept)
             del self._kept[node]
         await self._place.start_node(node)
 
@@ -162,7 +162,7 @@ class Rollbacks(ProcessFaults):
             self._errors[planned.id] = str(problem)
 
     async def _copy(self, node: str) -> Files:
-        place = _capable(self._place)
+        place = data_access(self._place)
         if node in self._kept:
             return self._kept[node]
         if await self._place.state(node) is not ProcessState.RUNNING:
@@ -212,10 +212,10 @@ class Wipes(ProcessFaults):
 
 async def replace_data(place: Place, node: str, files: Files) -> str:
     """Replace a dead node's data with `files`. Describe the change, or return "" if there is none."""
-    now = await _capable(place).read_data(node)
+    now = await data_access(place).read_data(node)
     if now == files:
         return ""
-    await _capable(place).replace_data(node, files)
+    await data_access(place).replace_data(node, files)
     return f"the data of {node}, {_size_and_digest(now)}, was replaced by {_size_and_digest(files)}"
 
 
@@ -233,6 +233,6 @@ def _digest(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()[:DIGEST_DIGITS]
 
 
-def _capable(place: Place) -> SupportsDataAccess:
+def data_access(place: Place) -> SupportsDataAccess:
     assert isinstance(place, SupportsDataAccess), "this place does not support the fault"
     return place

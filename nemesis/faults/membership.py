@@ -17,9 +17,10 @@ from dataclasses import dataclass, replace
 
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.places.base import Place, ProcessState, SupportsDataAccess
+from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import ChangesMembers, Member, Outcome
+from nemesis.faults.file_corruption import data_access
 from nemesis.faults.processes import ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import MEMBERSHIP
@@ -167,7 +168,7 @@ class MembershipChanges:
     async def _wipe(self, fault: Fault, node: str) -> None:
         self._holds.take(node, fault)
         await self._place.kill_node(node)
-        await _data(self._place).wipe_node(node)
+        await data_access(self._place).wipe_node(node)
 
     async def undo(self, fault: Fault) -> None:
         await all_of(self._rejoin(fault, node) for node in sorted(self._out.get(fault.id, ())))
@@ -200,8 +201,3 @@ def _plain(target: str | Sequence[str]) -> str | list[str]:
 def _system(place: Place) -> ChangesMembers:
     assert isinstance(place.system, ChangesMembers), "this system does not support the fault"
     return place.system
-
-
-def _data(place: Place) -> SupportsDataAccess:
-    assert isinstance(place, SupportsDataAccess), "this place does not support the fault"
-    return place

@@ -8,12 +8,13 @@ from functools import cached_property
 from checker import Finding
 from checker.claims import asserted, availability, fencing, leases, linearizable, mutual_exclusion, release_answers
 from checker.error_reasons import HELD, Reason
-from checker.history import OPEN, Operation
+from checker.history import Operation
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import UNCONFIRMED, is_answered
 from checker.verdict import Fault
 from fencepost.diagnosis.clusters import clock_shifts
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts
+from fencepost.diagnosis.exchanges import end_of
 
 #: The claims whose violation can mean that a grant vanished.
 _OF_GRANTS = (mutual_exclusion.CLAIM, release_answers.CLAIM, linearizable.CLAIM, leases.CLAIM, fencing.CLAIM)
@@ -219,7 +220,7 @@ def _may_have_freed(call: Operation, grant: Operation, answer: Operation) -> boo
     """Return whether a call is a release between a grant and an answer. Even a denied one may have removed the lock."""
     if call.f != "release" or call is answer or (call.outcome == "fail" and not is_denial(call)):
         return False
-    return call.index < answer.end and (grant.end < call.index or grant.last_time < _ended(call))
+    return call.index < answer.end and (grant.end < call.index or grant.last_time < end_of(call))
 
 
 def _final_release(calls: Sequence[Operation]) -> Operation | None:
@@ -233,8 +234,3 @@ def _final_release(calls: Sequence[Operation]) -> Operation | None:
 
 def _position(call: Operation) -> int:
     return call.index
-
-
-def _ended(call: Operation) -> int:
-    """Return the time (ns) at which a call ended; OPEN if it never did."""
-    return OPEN if call.completion is None else call.completion.time

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from checker import Finding
 from checker.claims import log_messages, replica_digests
+from checker.faults.fault_scope import nanoseconds
 from checker.faults.traits import traits
 from checker.history import NEMESIS, OPEN, Event, Operation
-from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
 from cluster.plurals import counted
 from fencepost.diagnosis.clusters import story_steps, wording
@@ -46,7 +46,9 @@ def faults_and_leaders(
         if omitted := [fault for fault in group if fault not in shown]:
             kinds = ", ".join(dict.fromkeys(fault.kind for fault in omitted))
             text = f"({counted(len(omitted), 'more fault')} from here on: {kinds})"
-            found.append(Fact(_ns(omitted[0].start_s), text, tuple(fault.start for fault in omitted), context=True))
+            found.append(
+                Fact(nanoseconds(omitted[0].start_s), text, tuple(fault.start for fault in omitted), context=True)
+            )
     if cluster.size > 1:
         found += _leaders(cluster, min([first, *(fault.start for fault in shown)]), start, end, decisive)
     return found
@@ -64,7 +66,7 @@ def _of_fault(fault: Fault, cluster: Cluster, end: int) -> Iterator[Fact]:
     doubt = "" if fault.took_effect else " (its effect was not verified)"
     yield Fact(cluster.onset_ns(fault), wording.happening(fault, cluster) + doubt, (fault.start,))
     if fault.healing is not None and fault.healing_s is not None and fault.healing < end:
-        yield Fact(_ns(fault.healing_s), wording.ending(fault, cluster), (fault.healing,))
+        yield Fact(nanoseconds(fault.healing_s), wording.ending(fault, cluster), (fault.healing,))
 
 
 def _leaders(cluster: Cluster, since: int, start: int, end: int, calls: Sequence[Operation]) -> Iterator[Fact]:
@@ -75,7 +77,7 @@ def _leaders(cluster: Cluster, since: int, start: int, end: int, calls: Sequence
     nearest = [*([leader for leader in leaders if leader.index <= start][-1:] or leaders[:1]), *later[:1], *later[-1:]]
     for leader in [leader for leader in leaders if leader.index <= since][-1:] or leaders[:1]:
         text = f"{cluster.named(leader.node)} leads{leader.in_term}"
-        yield Fact(_ns(leader.time_s), text, (leader.index,), context=leader not in nearest)
+        yield Fact(nanoseconds(leader.time_s), text, (leader.index,), context=leader not in nearest)
     if omitted := {leader.index: time_ns for time_ns, leader in elections[:-ELECTIONS_MAX] if leader not in nearest}:
         yield Fact(min(omitted.values()), f"({counted(len(omitted), 'more election')})", tuple(omitted), context=True)
     for time_ns, leader in elections:
@@ -95,11 +97,11 @@ def reports(finding: Finding, cluster: Cluster, start: int, end: int, suspect: s
     for probe in cluster.timeline.ready:
         if start <= probe.index <= end and probe.missing:
             text = f"the readiness probe fails for {wording.listed(map(cluster.named, probe.missing))}"
-            yield Fact(_ns(cluster.seconds(probe.index)), text, (probe.index,))
+            yield Fact(nanoseconds(cluster.seconds(probe.index)), text, (probe.index,))
     details = finding.details
     if finding.claim == log_messages.CLAIM and details.index is not None:
         text = f"{cluster.named(str(details.node))} logs: {details.text}"
-        yield Fact(_ns(details.read_s or 0), text, (details.index,))
+        yield Fact(nanoseconds(details.read_s or 0), text, (details.index,))
     rounds = list(replica_digests.rounds(cluster.history.events))
     for event, taken in rounds:
         is_cited = event.index in (details.between or ())
@@ -110,7 +112,3 @@ def reports(finding: Finding, cluster: Cluster, start: int, end: int, suspect: s
 
 def _recorded(cluster: Cluster, f: str, end: int) -> list[Event]:
     return [event for event in cluster.history.events[: end + 1] if event.f == f and event.process == NEMESIS]
-
-
-def _ns(seconds: float) -> int:
-    return round(seconds * NANOSECONDS)

@@ -7,9 +7,11 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
+import msgspec
 import pytest
 from rich.text import Text
 
+from checker.chance_counts import ONE_HOLDER, FaultCounts
 from checker.verdict import Verdict
 from fencepost import report
 from fencepost.console import verdicts
@@ -86,3 +88,8 @@ def test_coverage_tells_what_was_demanded_and_what_there_was() -> None:
     found = replace(results(), coverage={"kills": 0, "pauses": 0, "leader_changes": 2, "faults": 1})
     lines = [Text.from_ansi(line).plain for line in verdicts.results_lines(found, {"pauses": 1, "faults": 1})]
     assert "counts      pauses 0 (needs 1), faults 1 (needs 1), leader changes 2" in lines
+
+
+def test_check_shows_the_chances_of_a_pass() -> None:
+    counts = msgspec.convert({"kill": {"guarantees": {ONE_HOLDER: {"chances": 37}}}}, dict[str, FaultCounts])
+    assert any("37" in line for line in verdicts.results_lines(replace(results(), chances=counts), {}))
