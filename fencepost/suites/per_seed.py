@@ -119,5 +119,5 @@ def _ran(job: Job, entry: Entry) -> JobResult:
     gaps = RunGaps.of(entry.name, entry.results) if results.claims else None
     failure = entry.message if entry.status in (Status.HARNESS, Status.BAD_FILE, Status.NOT_RUN) else None
     return JobResult(
-        entry.name, job.place, results.violated, verdict, 0.0, results.coverage, entry.message, failure, gaps=gaps
+        entry.name, job.place, results.violated, verdict, 0.0, dict(results.coverage), entry.message, failure, gaps=gaps
     )
