@@ -17,10 +17,10 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from fencepost.evidence import SAMPLE, Evidence, Risk
+from fencepost.campaigns.replays.decision import RUNS_MAX
 from fencepost.findings import replay_record
 from fencepost.findings.replay_record import Tally
-from fencepost.replays.decision import RUNS_MAX
+from fencepost.results.evidence import SAMPLE, Evidence, Risk
 from tests.fencepost.suites.team import QUEUE, UNFAIR, Runs, Team
 
 NIGHTS, RATES = 30, (0.1, 0.3, 0.7, 1.0)

@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Any
 
 from bench.request_faults import BROKEN
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
+from fencepost.gates.suites.findings_update import conclude
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario.adapters import SHIPPED
-from fencepost.suites.findings_update import conclude
 
 
 def night(folder: Path, name: str, number: int, only: list[str]) -> dict[str, Any]:

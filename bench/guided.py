@@ -22,10 +22,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.mutants import MUTANTS
-from fencepost.fuzzing.simulated import corpus, fuzz_scheduler
-from fencepost.fuzzing.simulated.fuzz import CoverageGuide, jobs_of, run_job
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.lockd_tools.kill_matrix import SEED_STRIDE, TARGETED_SCENARIOS
+from fencepost.campaigns.fuzzing.simulated import corpus, fuzz_scheduler
+from fencepost.campaigns.fuzzing.simulated.fuzz import CoverageGuide, jobs_of, run_job
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.lockd_tools.kill_matrix import SEED_STRIDE, TARGETED_SCENARIOS
 from fencepost.scenario import Scenario, load
 
 MOST_S = 600.0

@@ -16,10 +16,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cluster.libraries import adapter_metadata
-from fencepost.fuzzing.simulated.fuzz import JobResult
+from fencepost.campaigns.fuzzing.simulated.fuzz import JobResult
+from fencepost.gates.suites import latest_releases, per_seed
 from fencepost.scenario import Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.suites import latest_releases, per_seed
 
 #: Adapter variants to test besides the first class of each file.
 USES = ("etcd3:With", "etcd3gw:With", "postgresql-advisory:Pooled", "sherlock:WithoutExpiry")

@@ -6,7 +6,7 @@ import logging
 from dataclasses import replace
 
 from cluster import mutants
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.scenario import Scenario, keepers, shipped, suite_file
 
 

@@ -34,7 +34,7 @@ _STEPS = {
 
 
 def main() -> None:
-    from fencepost.run_folder import RunFolder
+    from fencepost.basics.run_folder import RunFolder
     from tests.fencepost.report.logged_runs import logged
     from tests.fencepost.report.long_run import long_report
 

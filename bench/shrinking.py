@@ -19,12 +19,12 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from types import MappingProxyType
 
-from fencepost.fuzzing.simulated.fuzz import Job
-from fencepost.fuzzing.simulated.simulated_run import SimulatedRun, simulate
-from fencepost.lockd_tools import kill_matrix as matrix
+from fencepost.campaigns.fuzzing.simulated.fuzz import Job
+from fencepost.campaigns.fuzzing.simulated.simulated_run import SimulatedRun, simulate
+from fencepost.campaigns.lockd_tools import kill_matrix as matrix
+from fencepost.campaigns.shrinking import shrink
 from fencepost.runs import runner
 from fencepost.scenario import Scenario
-from fencepost.shrinking import shrink
 
 FAULTS, OPERATIONS, NODES, BUDGET_S = 3, 12, 3, 120.0
 #: Mutants that need more nodes. With three nodes one other vote elects a leader anyway, however often it is counted.

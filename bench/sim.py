@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 
-from fencepost.fuzzing.simulated import simulated_run
+from fencepost.campaigns.fuzzing.simulated import simulated_run
 from fencepost.scenario import Scenario
 from nemesis.spec import FaultSpec
 from workloads.spec import WorkloadSpec

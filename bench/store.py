@@ -18,7 +18,7 @@ from pathlib import Path
 
 import psutil
 
-from fencepost.store.layout import STAMP
+from fencepost.runs.store.layout import STAMP
 
 FENCEPOST = [sys.executable, "-c", "import sys; sys.argv[0] = 'fencepost'; from fencepost.cli import main; main()"]
 

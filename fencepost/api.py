@@ -19,20 +19,20 @@ from checker import COVERAGE as COVERAGE
 from checker import Finding, Results, Verdict, read
 from checker.severity import headline_of
 from cluster.plurals import counted
-from fencepost import command_hints
-from fencepost.command_hints import CALLED, NAME
-from fencepost.exits import Exit, UserError
-from fencepost.import_isolation import own_packages
-from fencepost.locktest.results import summary as test_summary
+from fencepost.basics import command_hints
+from fencepost.basics.command_hints import CALLED, NAME
+from fencepost.basics.exits import Exit, UserError
+from fencepost.basics.import_isolation import own_packages
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.results import summary as test_summary
 from fencepost.output import terminal
 from fencepost.output.summary import Summary
-from fencepost.report import bug_entry, explanation
 from fencepost.results import of_run
-from fencepost.results.bug import Bug
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.entries import bug_entry, explanation
 from fencepost.results.lock_test import read_test
-from fencepost.run_folder import RunFolder
+from fencepost.results.stored_results import results_of
 from fencepost.runs.results import bug_report
-from fencepost.stored_results import results_of
 
 
 @dataclass(frozen=True, slots=True)

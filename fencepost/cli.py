@@ -20,9 +20,10 @@ import warnings
 from collections.abc import Callable
 from typing import NoReturn
 
-from fencepost import option_defaults, startup
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.terminal_escaping import escape_controls, indented
+from fencepost import startup
+from fencepost.basics import option_defaults
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.terminal_escaping import escape_controls, indented
 
 #: How long the interpreter may take to shut down after the command has finished.
 END_S_MAX = 10.0
@@ -93,7 +94,7 @@ def _end_in_time(code: int) -> None:
 
 
 def _exit_code(app: Callable[[], object]) -> int:
-    from fencepost import masked_output
+    from fencepost.basics import masked_output
 
     with masked_output.standard_streams():
         return _run(app)

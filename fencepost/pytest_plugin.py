@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from fencepost.exits import UserError
-from fencepost.import_isolation import own_packages
-from fencepost.terminal_escaping import escape_controls
+from fencepost.basics.exits import UserError
+from fencepost.basics.import_isolation import own_packages
+from fencepost.basics.terminal_escaping import escape_controls
 
 if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter
@@ -172,7 +172,7 @@ def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
         **workload: Any,
     ) -> Result:
         with own_packages():
-            from fencepost.libraries import fixture_scenario
+            from fencepost.campaigns.libraries import fixture_scenario
 
         def describe() -> dict[str, Any]:
             fields = fixture_scenario.scenario(
@@ -194,7 +194,7 @@ def fencepost_test(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
 
     def check(adapter: Callable[..., Any] | str | Path, *, server: str | None = None, **settings: Any) -> Result:
         with own_packages():
-            from fencepost.libraries import fixture_scenario
+            from fencepost.campaigns.libraries import fixture_scenario
 
         return _run(
             request, tmp_path, lambda: {**fixture_scenario.header(adapter, request.node.name, server), "test": settings}
@@ -208,7 +208,7 @@ def _run(
 ) -> Result:
     with own_packages():
         from fencepost.api import run_command
-        from fencepost.libraries import fixture_scenario
+        from fencepost.campaigns.libraries import fixture_scenario
 
     path = folder / "scenario.yaml"
     arguments = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]

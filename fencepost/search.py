@@ -1,6 +1,4 @@
 """A released package name. Its modules are in `fuzzing`, `shrinking` and `lockd_tools`."""
 
-import checker.moved_modules  # noqa: F401
-
 # With a path, Python treats this module as a package and asks `moved_modules` for its submodules.
 __path__: list[str] = []

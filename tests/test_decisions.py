@@ -6,10 +6,10 @@ from unittest import mock
 
 import pytest
 
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.planning import next_cases
+from fencepost.campaigns.locktest.planning.request_plan import RequestPlan
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.planning import next_cases
-from fencepost.locktest.planning.request_plan import RequestPlan
 from tests import decisions
 from tests.compatibility.commands import STORED
 from tests.fencepost.diagnosis import checked_entries

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
 from tests.patience import STRETCHES
 
 

@@ -27,10 +27,10 @@ from cluster.node.follower_progress import Progress
 from cluster.node.leader_requests import RequestHandler
 from cluster.node.raft import Raft
 from cluster.node.raftlog import RaftLog
-from fencepost.fuzzing.simulated import fuzz_scheduler
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.fuzzing.simulated.variants import SHORT_FROM
-from fencepost.lockd_tools import kill_matrix
+from fencepost.campaigns.fuzzing.simulated import fuzz_scheduler
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.variants import SHORT_FROM
+from fencepost.campaigns.lockd_tools import kill_matrix
 from fencepost.scenario import Scenario
 
 CLASSES = {owner.__name__: owner for owner in (Raft, RaftLog, Progress, Core, RequestHandler)}

@@ -28,15 +28,15 @@ from cluster.mutants import MUTANTS
 from cluster.places.base import Capability
 from cluster.places.sim.loop import VirtualLoop
 from cluster.systems.contract_enforcement import Contract
-from fencepost.locktest.cases.case_scenario import Case
-from fencepost.locktest.clusters import worker
-from fencepost.locktest.clusters.cases import Plan
-from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
-from fencepost.locktest.periods.searcher import Searcher
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.cases.case_scenario import Case
+from fencepost.campaigns.locktest.clusters import worker
+from fencepost.campaigns.locktest.clusters.cases import Plan
+from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, subject_of
+from fencepost.campaigns.locktest.periods.searcher import Searcher
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.runs import client_providers, event_loop, phases, service_under_test, walk_driver
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results import judging

@@ -28,7 +28,7 @@ from checker.check import exemptions_of
 from checker.claims import mutual_exclusion
 from checker.explain.finding_messages import FindingBuilder
 from checker.timeline import Timeline
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 
 ADAPTERS = {"zookeeper": "planted:OnZooKeeper", "etcd": "planted:OnEtcd"}

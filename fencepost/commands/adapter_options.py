@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cluster.libraries.adapter_metadata import NoSuchAdapterError
 from cluster.registry import UnknownNameError
-from fencepost.exits import UserError
+from fencepost.basics.exits import UserError
 from fencepost.runs import runner
 from fencepost.scenario import Scenario, adapters, program_adapter_file, shipped
 from fencepost.scenario.lock_test import LockTestSpec

@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from cluster.cli_common import program
-from fencepost import audit_folder
+from fencepost.basics import audit_folder
+from fencepost.basics.exits import UserError
 from fencepost.commands.command_groups import LazyGroup
-from fencepost.exits import UserError
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -87,7 +87,7 @@ def make_console(as_json: bool, *, quiet: bool = False, verbose: bool = False) -
 
 
 def print_json(document: dict[str, Any]) -> None:
-    from fencepost.atomic_files import masked_json
+    from fencepost.basics.atomic_files import masked_json
 
     print(json.dumps(json.loads(masked_json(document)), indent=2))
 

@@ -8,8 +8,8 @@ from typing import Annotated
 import typer
 from typer.core import TyperGroup
 
-from fencepost.audit import runner, verification
-from fencepost.audit.assessment import FAILED, PASSED, WARNED
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.terminal_escaping import indented
 from fencepost.commands.app import (
     EPILOG,
     FromOption,
@@ -20,10 +20,10 @@ from fencepost.commands.app import (
 )
 from fencepost.commands.fail_on import ANY, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
-from fencepost.exits import Exit, Finished, UserError
+from fencepost.gates.audit import runner, verification
+from fencepost.gates.audit.assessment import FAILED, PASSED, WARNED
 from fencepost.output import terminal
 from fencepost.scenario import release_artefacts
-from fencepost.terminal_escaping import indented
 
 _STRICT_EXITS = {PASSED: Exit.VALID, WARNED: Exit.COVERAGE, FAILED: Exit.VIOLATED}
 StrictOption = Annotated[bool, typer.Option("--strict", help="Exit with 0 only for PASSED, and with 3 for WARNED.")]

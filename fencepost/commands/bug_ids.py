@@ -9,16 +9,16 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
-from fencepost.atomic_files import document
-from fencepost.exits import UserError
+from fencepost.basics.atomic_files import document
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.results import bug_entries
 from fencepost.findings import damage, storage
-from fencepost.locktest.results import bug_entries
-from fencepost.report import bug_entry
-from fencepost.report.bug_entry import BugEntry
 from fencepost.results import lock_test
+from fencepost.results.entries import bug_entry
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.lock_test import read_test
-from fencepost.run_folder import RunFolder
-from fencepost.store.last_suite import SuiteRun
+from fencepost.runs.store.last_suite import SuiteRun
 
 
 def is_id(argument: Path) -> bool:

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 import msgspec
 from rich.console import Console
 
+from fencepost.campaigns.fuzzing.dispatch import Options, Searched, combined
+from fencepost.campaigns.fuzzing.simulated.fuzz import COUNTED, Tally
+from fencepost.campaigns.locktest import runner, seeded_runs
+from fencepost.campaigns.locktest.running import activity
 from fencepost.commands.test import connected
-from fencepost.fuzzing.dispatch import Options, Searched, combined
-from fencepost.fuzzing.simulated.fuzz import COUNTED, Tally
-from fencepost.locktest import runner, seeded_runs
-from fencepost.locktest.running import activity
 from fencepost.results.lock_test import LockTestResult
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario

@@ -11,8 +11,8 @@ from typer.core import TyperCommand, TyperGroup
 
 from cluster import linux_only, public_names
 from cluster.cli_common import RootGroup
-from fencepost import option_defaults
-from fencepost.exits import UserError
+from fencepost.basics import option_defaults
+from fencepost.basics.exits import UserError
 
 START = """\
 See a cluster fail:  fencepost run split-brain
@@ -52,11 +52,11 @@ SECTIONS = {
     ],
     "Set-up and maintenance": [
         ("docs", "scenarios_and_docs", "Read the manual."),
-        ("doctor", "maintenance", "Check this machine."),
-        ("heal", "maintenance", "Undo the faults of one killed run, and save its logs."),
-        ("clean", "maintenance", "Remove the containers and processes of all killed runs."),
+        ("doctor", "doctor_and_clean", "Check this machine."),
+        ("heal", "doctor_and_clean", "Undo the faults of one killed run, and save its logs."),
+        ("clean", "doctor_and_clean", "Remove the containers and processes of all killed runs."),
         ("gc", "diff_and_gc", "Delete the directories of old runs."),
-        ("image", "maintenance", "Build the Docker image for nodes."),
+        ("image", "doctor_and_clean", "Build the Docker image for nodes."),
     ],
     "Develop lockd": [
         ("mutants", "mutants", "Check that deliberate bugs are detected."),

@@ -13,19 +13,19 @@ from rich.text import Text
 
 from cluster.plurals import counted
 from cluster.quantities import parse_duration_ns
-from fencepost import audit_folder
+from fencepost.basics import audit_folder
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.commands.app import EPILOG, JsonOption, StoreOption, expect_outside_audits, make_console, print_json
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.maintenance import retention
-from fencepost.report import bug_entry
-from fencepost.results import same_bug
-from fencepost.results.bug import Bug
-from fencepost.run_folder import RunFolder
-from fencepost.store import index
-from fencepost.store.index import Run
-from fencepost.suites import comparison
-from fencepost.suites.comparison import Change
-from fencepost.terminal_escaping import escape_controls
+from fencepost.commands.maintenance import retention
+from fencepost.gates.suites import comparison
+from fencepost.gates.suites.comparison import Change
+from fencepost.results.bugs import same_bug
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.entries import bug_entry
+from fencepost.runs.store import index
+from fencepost.runs.store.index import Run
 
 app = typer.Typer()
 

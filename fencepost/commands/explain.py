@@ -14,24 +14,24 @@ import typer
 
 import checker
 from checker.history import Event
-from fencepost import vocabulary
-from fencepost.atomic_files import document
+from fencepost.basics import vocabulary
+from fencepost.basics.atomic_files import document
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.terminal_escaping import indented
 from fencepost.commands import bug_ids
 from fencepost.commands.app import JsonOption, StoreOption, make_console, print_json
-from fencepost.console import exemptions
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.histories import check as checking
-from fencepost.histories import external_formats
-from fencepost.report import bug_entry, phrases
-from fencepost.report import explanation as story
+from fencepost.gates.histories import check as checking
+from fencepost.gates.histories import external_formats
+from fencepost.output.console import exemptions
 from fencepost.results import lock_test
+from fencepost.results.entries import bug_entry, phrases
+from fencepost.results.entries import explanation as story
 from fencepost.results.lock_test import read_test
 from fencepost.results.of_test import result_of
-from fencepost.run_folder import RunFolder
+from fencepost.results.stored_results import read_results, results_of
 from fencepost.runs.results import bug_report
-from fencepost.store import last_suite
-from fencepost.stored_results import read_results, results_of
-from fencepost.terminal_escaping import indented
+from fencepost.runs.store import last_suite
 
 app = typer.Typer()
 

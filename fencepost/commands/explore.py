@@ -10,7 +10,9 @@ from typing import Annotated, Any
 import typer
 
 from cluster.explore import Bounds, Explored, InvariantError, lines, mermaid
-from fencepost.atomic_files import write_text
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.campaigns.lockd_tools import model_checking
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
@@ -21,8 +23,6 @@ from fencepost.commands.app import (
     write_file,
 )
 from fencepost.commands.simulation_options import known_mutant, seconds
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.lockd_tools import model_checking
 from fencepost.runs.interrupts import terminable
 
 app = typer.Typer()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from fencepost.exits import UserError
+from fencepost.basics.exits import UserError
 
 ANY, NEW, SAFETY = "any", "new", "safety"
 

@@ -8,12 +8,12 @@ from typing import Annotated, TypeVar
 import msgspec
 import typer
 
-from fencepost.atomic_files import write_json, write_text
+from fencepost.basics.atomic_files import write_json, write_text
+from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.commands.app import EPILOG, StoreOption, expect_writable, make_console, write_file
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.findings_page import facts, page, run_summaries
-from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
-from fencepost.store import index
+from fencepost.gates.findings_page import facts, page, run_summaries
+from fencepost.gates.findings_page.run_summaries import LockTestSummary, RunCounts
+from fencepost.runs.store import index
 
 T = TypeVar("T")
 #: The suffixes of the data files beside the page.

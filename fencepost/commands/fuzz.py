@@ -13,6 +13,11 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
+from fencepost.basics.exits import Finished, UserError
+from fencepost.basics.terminal_escaping import indented
+from fencepost.campaigns.fuzzing import dispatch
+from fencepost.campaigns.fuzzing.dispatch import Engine, Options, Searched
+from fencepost.campaigns.fuzzing.simulated import fuzz_scheduler, variants
 from fencepost.commands import cluster_fuzz, per_seed_fuzz, simulated_fuzz
 from fencepost.commands.adapter_options import scenario_or_adapter
 from fencepost.commands.app import (
@@ -29,13 +34,8 @@ from fencepost.commands.app import (
     print_json,
 )
 from fencepost.commands.simulation_options import EngineOption, engine_named, seconds, with_mutant
-from fencepost.exits import Finished, UserError
-from fencepost.fuzzing import dispatch
-from fencepost.fuzzing.dispatch import Engine, Options, Searched
-from fencepost.fuzzing.simulated import fuzz_scheduler, variants
 from fencepost.scenario import Scenario
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
-from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 

@@ -14,15 +14,15 @@ import typer
 from msgspec import structs
 
 from checker import Results
-from fencepost import masked_output
+from fencepost.basics import masked_output
+from fencepost.basics.exits import Exit, Finished, UserError, worst
+from fencepost.basics.terminal_escaping import escape_controls, indented
 from fencepost.commands.app import EPILOG, JsonOption, QuietOption, expect_writable, print_json, write_file
-from fencepost.console import verdicts
-from fencepost.exits import Exit, Finished, UserError, worst
-from fencepost.histories import check as checking
-from fencepost.histories import check_recordings, discovery, external_formats
-from fencepost.histories.check_options import Request
-from fencepost.histories.outcome import Outcome
-from fencepost.terminal_escaping import escape_controls, indented
+from fencepost.gates.histories import check as checking
+from fencepost.gates.histories import check_recordings, discovery, external_formats
+from fencepost.gates.histories.check_options import Request
+from fencepost.gates.histories.outcome import Outcome
+from fencepost.output.console import verdicts
 
 app = typer.Typer()
 
@@ -235,7 +235,7 @@ def check(
         if request.cut_short is not None:
             lines.append(indented(f"cut short   {request.cut_short}"))
         if found.ignored:
-            from fencepost.histories.many import ignored_lines
+            from fencepost.gates.histories.many import ignored_lines
 
             lines += ignored_lines(found.ignored)
             document = {**document, "ignored": [str(file) for file in found.ignored]}
@@ -271,7 +271,7 @@ def _check_many(
     quiet: bool,
     as_json: bool,
 ) -> Exit:
-    from fencepost.histories import many
+    from fencepost.gates.histories import many
 
     if Path("-") in found.paths:
         raise UserError("standard input (-) cannot be checked together with other histories")
@@ -285,7 +285,7 @@ def _check_many(
 
 
 def _write_junit(path: Path, outcomes: Sequence[Outcome]) -> Iterator[str]:
-    from fencepost.histories import junit
+    from fencepost.gates.histories import junit
 
     write_file(path, lambda file: junit.write(file, outcomes))
     yield f"junit       {path}"
@@ -303,7 +303,7 @@ def _write_extra(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
 
 
 def _write_certificate(request: Request, results: Results, path: Path) -> Iterator[str]:
-    from fencepost.histories import certificates
+    from fencepost.gates.histories import certificates
 
     written = certificates.write(request.path, path, results, request.options)
     yield f"certificate {path} ({', '.join(f'{claim}: {proof.verdict}' for claim, proof in written.proofs.items())})"
@@ -322,7 +322,7 @@ def verify(
     Exits with 0 if the certificate proves that the checks pass, 1 if it proves a violation, and 254 if it is rejected.
     Checks without a proof are listed, and do not change the exit code.
     """
-    from fencepost.histories import certificates
+    from fencepost.gates.histories import certificates
 
     with external_formats.opened(history) as path:
         proved = certificates.verify(path, certificate)

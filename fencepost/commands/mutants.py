@@ -14,15 +14,15 @@ import typer
 from rich.console import Console
 
 from cluster.mutants import MUTANTS
-from fencepost import command_hints
 from fencepost import scenario as scenario_files
-from fencepost.atomic_files import write_json, write_text
+from fencepost.basics import command_hints
+from fencepost.basics.atomic_files import write_json, write_text
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.campaigns.fuzzing.simulated.fuzz import JobResult, first_message
+from fencepost.campaigns.lockd_tools import kill_matrix as matrix
+from fencepost.campaigns.lockd_tools.kill_matrix import Row
 from fencepost.commands.app import JsonOption, QuietOption, StoreOption, expect_writable, make_console, print_json
 from fencepost.commands.simulation_options import JobsOption, engine_named, known_mutant, with_mutant
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.fuzzing.simulated.fuzz import JobResult, first_message
-from fencepost.lockd_tools import kill_matrix as matrix
-from fencepost.lockd_tools.kill_matrix import Row
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario

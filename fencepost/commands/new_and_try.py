@@ -21,8 +21,13 @@ from cluster.libraries.adapter_metadata import Adapter
 from cluster.pip_requirements import INSTALLED
 from cluster.registry import UnknownNameError, extend_import_path
 from cluster.venvs import InstallError
-from fencepost import vocabulary
-from fencepost.ci import own_adapters, workflow
+from fencepost.basics import vocabulary
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.terminal_escaping import indented
+from fencepost.campaigns.libraries import setup_checks, starter_files, starter_stories, try_session
+from fencepost.campaigns.libraries.adapter_checks import AdapterChecks, CheckResult, CheckStatus
+from fencepost.campaigns.locktest.lock_under_test import smallest
 from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import (
     ComposeOption,
@@ -32,16 +37,11 @@ from fencepost.commands.app import (
     expect_implied_place,
     make_console,
 )
-from fencepost.console.progress import Status, shown
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.libraries import setup_checks, starter_files, starter_stories, try_session
-from fencepost.libraries.adapter_checks import AdapterChecks, CheckResult, CheckStatus
-from fencepost.locktest.lock_under_test import smallest
-from fencepost.run_folder import RunFolder
+from fencepost.gates.ci import own_adapters, workflow
+from fencepost.output.console.progress import Status, shown
+from fencepost.runs.store import layout, server_data
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
-from fencepost.store import layout, server_data
-from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 from rich.console import Console
 
-from fencepost.fuzzing import summary
-from fencepost.fuzzing.dispatch import Options, Searched
-from fencepost.fuzzing.simulated.fuzz import JobResult
+from fencepost.campaigns.fuzzing import summary
+from fencepost.campaigns.fuzzing.dispatch import Options, Searched
+from fencepost.campaigns.fuzzing.simulated.fuzz import JobResult
+from fencepost.gates.suites import per_seed
 from fencepost.output import terminal
 from fencepost.scenario import Scenario
-from fencepost.suites import per_seed
 
 
 def run(scenarios: Sequence[Scenario], options: Options, console: Console) -> Searched:

@@ -10,7 +10,12 @@ from typing import Annotated, NoReturn
 
 import typer
 
-from fencepost import audit_folder, changed_calls, run_or_test
+from fencepost.basics import audit_folder
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.terminal_escaping import indented
+from fencepost.campaigns import changed_calls, run_or_test
+from fencepost.campaigns.replays import Replay, bisecting, terminal
 from fencepost.commands import bug_ids
 from fencepost.commands.app import (
     EPILOG,
@@ -24,18 +29,14 @@ from fencepost.commands.app import (
     make_console,
     print_json,
 )
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.replays import Replay, bisecting, terminal
-from fencepost.report.bug_entry import BugEntry
-from fencepost.run_folder import RunFolder
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs import runner
 from fencepost.runs.provenance import tested_code
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.runs.store import index
 from fencepost.scenario import Scenario, release_artefacts
-from fencepost.store import index
-from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 

@@ -13,9 +13,9 @@ from typing import Annotated
 import typer
 from rich.markdown import Markdown
 
-from fencepost import command_hints
+from fencepost.basics import command_hints
+from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.commands.app import JsonOption, make_console, print_json, write_file
-from fencepost.exits import Exit, Finished, UserError
 from fencepost.scenario import shipped
 
 app = typer.Typer()

@@ -11,10 +11,10 @@ import typer
 import uvicorn
 
 from cluster.address import is_loopback
+from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.commands.app import StoreOption
-from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings.accepted import load
-from fencepost.web.app import create_app
+from fencepost.gates.web.app import create_app
 
 app = typer.Typer()
 

@@ -17,25 +17,27 @@ import checker
 from checker import CLAIMS, Finding, Options
 from checker.history import Event
 from cluster import places, systems
-from fencepost import replays, worker_pools
-from fencepost.atomic_files import write_text
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns import replays
+from fencepost.campaigns.replays.reduction.stored import applies_to
+from fencepost.campaigns.shrinking import candidates as simpler
+from fencepost.campaigns.shrinking import shrink as shrinking
+from fencepost.campaigns.shrinking.real_nodes import SHRINKING, Trials
 from fencepost.commands import bug_ids, shrink_to_story
 from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
 from fencepost.commands.simulation_options import JobsOption, engine_named, seconds, with_mutant
-from fencepost.exits import Exit, Finished, UserError
-from fencepost.replays.reduction.stored import applies_to
-from fencepost.report import bug_entry, explanation, operation_diagram, picture_svg, run_entries
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
-from fencepost.run_folder import RunFolder
+from fencepost.output.report import operation_diagram, picture_svg
+from fencepost.results.entries import bug_entry, explanation, run_entries
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario, adapters
 from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.story import is_story
-from fencepost.shrinking import candidates as simpler
-from fencepost.shrinking import shrink as shrinking
-from fencepost.shrinking.real_nodes import SHRINKING, Trials
+from fencepost.workers import worker_pools
 
 app = typer.Typer()
 #: The share of the time for finding a story. The rest is for removing parts of the original, if there is none.

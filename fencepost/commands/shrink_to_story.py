@@ -7,18 +7,18 @@ from dataclasses import replace
 from pathlib import Path
 
 from checker import Finding
-from fencepost import run_or_test
-from fencepost.replays import reports
-from fencepost.replays.reduction import stored
-from fencepost.replays.reduction.stored import Reduced, Reduction
-from fencepost.report import bug_entry
-from fencepost.report.bug_entry import BugEntry
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns import run_or_test
+from fencepost.campaigns.replays import reports
+from fencepost.campaigns.replays.reduction import stored
+from fencepost.campaigns.replays.reduction.stored import Reduced, Reduction
+from fencepost.campaigns.shrinking.shrink import NothingToShrinkError, no_violation_message, shrinkable
+from fencepost.results.entries import bug_entry
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.lock_test import read_test
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.store import layout
 from fencepost.scenario import Scenario
-from fencepost.shrinking.shrink import NothingToShrinkError, no_violation_message, shrinkable
-from fencepost.store import layout
 
 Say = Callable[[str], object]
 #: A run, and its violation.

@@ -12,22 +12,22 @@ from rich.console import Console
 from cluster import places, systems
 from cluster.plurals import counted
 from fencepost import scenario as scenarios
-from fencepost import worker_pools
-from fencepost.atomic_files import write_text
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.exits import UserError
+from fencepost.campaigns.fuzzing import summary
+from fencepost.campaigns.fuzzing.dispatch import Options, Searched
+from fencepost.campaigns.fuzzing.simulated import corpus as corpora
+from fencepost.campaigns.fuzzing.simulated import fuzz as fuzzing
+from fencepost.campaigns.fuzzing.simulated import fuzz_scheduler
+from fencepost.campaigns.fuzzing.simulated.fuzz import Job, JobResult, Tally
 from fencepost.commands.app import expect_writable, write_file
 from fencepost.commands.simulation_options import engine_named, with_mutant
-from fencepost.exits import UserError
-from fencepost.fuzzing import summary
-from fencepost.fuzzing.dispatch import Options, Searched
-from fencepost.fuzzing.simulated import corpus as corpora
-from fencepost.fuzzing.simulated import fuzz as fuzzing
-from fencepost.fuzzing.simulated import fuzz_scheduler
-from fencepost.fuzzing.simulated.fuzz import Job, JobResult, Tally
 from fencepost.output import terminal
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
+from fencepost.runs.store import layout
 from fencepost.scenario import Scenario
-from fencepost.store import layout
+from fencepost.workers import worker_pools
 
 #: This many findings per search are rerun and stored in run directories. For the rest, only the scenario is written.
 KEPT_MAX = 20

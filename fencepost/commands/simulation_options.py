@@ -9,10 +9,10 @@ import typer
 
 from cluster import mutants
 from cluster.quantities import parse_duration_ns
-from fencepost import worker_pools
-from fencepost.exits import UserError
+from fencepost.basics.exits import UserError
 from fencepost.scenario import Scenario
-from fencepost.worker_pools import Engine
+from fencepost.workers import worker_pools
+from fencepost.workers.worker_pools import Engine
 
 JobsOption = Annotated[
     int | None,

@@ -12,6 +12,8 @@ import typer
 from rich.console import Console
 
 from cluster.quantities import parse_duration_ns
+from fencepost.basics.exits import Finished, UserError
+from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.commands.app import (
     EPILOG,
     ImpliedPlaceOption,
@@ -31,22 +33,20 @@ from fencepost.commands.app import (
 from fencepost.commands.fail_on import ANY, NEW, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.commands.simulation_options import EngineOption, engine_named
-from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted as accepted_file
 from fencepost.findings import damage
+from fencepost.gates.suites import entry_runner as suites
+from fencepost.gates.suites import findings_update, latest_releases, page, parallel_runs, runner, unfinished_runs
+from fencepost.gates.suites.case_ledger import CaseLedger
+from fencepost.gates.suites.early_filing import EarlyFiling
+from fencepost.gates.suites.finding_replays import FindingReplays
+from fencepost.gates.suites.journal import Journal
+from fencepost.gates.suites.planning import Plan
+from fencepost.gates.suites.reports import Reports
 from fencepost.output import terminal
-from fencepost.report import bug_entry
-from fencepost.store import layout
-from fencepost.suites import entry_runner as suites
-from fencepost.suites import findings_update, latest_releases, page, parallel_runs, runner, unfinished_runs
-from fencepost.suites.case_ledger import CaseLedger
-from fencepost.suites.early_filing import EarlyFiling
-from fencepost.suites.finding_replays import FindingReplays
-from fencepost.suites.journal import Journal
-from fencepost.suites.planning import Plan
-from fencepost.suites.reports import Reports
-from fencepost.terminal_escaping import escape_controls
-from fencepost.worker_pools import EngineError
+from fencepost.results.entries import bug_entry
+from fencepost.runs.store import layout
+from fencepost.workers.worker_pools import EngineError
 
 app = typer.Typer()
 

@@ -12,8 +12,12 @@ import typer
 
 from cluster.pip_requirements import INSTALLED
 from cluster.quantities import NS_PER_MS, parse_duration_ns
-from fencepost import worker_pools
-from fencepost.atomic_files import has_earlier_output, write_text
+from fencepost.basics.atomic_files import has_earlier_output, write_text
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.campaigns.locktest import runner
+from fencepost.campaigns.locktest.clusters import upgrades
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.results import html_report, summary
 from fencepost.commands import fail_on
 from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import (
@@ -31,17 +35,13 @@ from fencepost.commands.app import (
     print_json,
     write_file,
 )
-from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings import accepted
-from fencepost.locktest import runner
-from fencepost.locktest.clusters import upgrades
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results import html_report, summary
 from fencepost.output import junit, markdown
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import container_fields
 from fencepost.scenario.lock_test import A_BUDGET, A_LEASE, BUDGET_NS_MIN, LEASE_MS, LEASES_MS, LockTestSpec
 from fencepost.scenario.reader import override
+from fencepost.workers import worker_pools
 
 app = typer.Typer()
 

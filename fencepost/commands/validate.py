@@ -9,13 +9,13 @@ from typing import Annotated, Any
 import typer
 
 from fencepost import scenario as scenarios
+from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.commands.app import EPILOG, JsonOption, print_json
-from fencepost.exits import Exit, Finished, UserError
 from fencepost.runs.plan_display import describe_fault, plan_lines
 from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
 from fencepost.scenario.rules import likely_mistakes
 from fencepost.scenario.syntax.yaml_document import open_yaml
-from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
 

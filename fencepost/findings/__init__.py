@@ -1,3 +1,1 @@
 """Findings: violations grouped by cause and tracked across suite runs."""
-
-import checker.moved_modules  # noqa: F401

@@ -17,11 +17,11 @@ from pathlib import Path
 from packaging.version import InvalidVersion, Version
 
 from checker.claims import asserted
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings.finding import Finding
-from fencepost.results.bug import Bug
-from fencepost.results.same_bug import gravity
-from fencepost.results.signature import Signature
-from fencepost.run_folder import RunFolder
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.same_bug import gravity
+from fencepost.results.bugs.signature import Signature
 from fencepost.scenario import Problem, ScenarioError
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, open_yaml
 

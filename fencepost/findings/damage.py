@@ -7,10 +7,10 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from fencepost.exits import UserError
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import storage
 from fencepost.findings.example import ORIGIN
-from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
 
 REMEDY = "restore the file, or delete the bug's directory"

@@ -13,20 +13,21 @@ import yaml
 
 import checker
 from checker.history import NEMESIS, Event
-from fencepost.atomic_files import document, write_text
-from fencepost.command_hints import NAME
+from fencepost.basics.atomic_files import document, write_text
+from fencepost.basics.command_hints import NAME
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import history_excerpt
 from fencepost.findings.finding import Finding, Size
-from fencepost.report import RunInfo, bug_entry, descriptions, explanation, node_logs, picture_svg
-from fencepost.report.bug_entry import BugEntry
-from fencepost.results import own_steps
-from fencepost.results.bug import Bug
-from fencepost.results.same_bug import gravity, has_other_diagnosis
-from fencepost.run_folder import RunFolder
+from fencepost.output.report import RunInfo, picture_svg
+from fencepost.results.bugs import own_steps
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.same_bug import gravity, has_other_diagnosis
+from fencepost.results.entries import bug_entry, descriptions, explanation, node_logs
+from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.stored_results import finding_of
 from fencepost.runs.results import analysis, bug_report
 from fencepost.scenario import ScenarioError, read
 from fencepost.scenario.writer import dump_repro
-from fencepost.stored_results import finding_of
 
 #: The subdirectory of a finding that has its first example, once another has replaced that.
 FIRST = "first"

@@ -3,7 +3,7 @@
 A violation belongs to the first of these that does not contradict it:
 
 1. the finding that has its bug ID;
-2. the finding with the same mistake at the same place (`fencepost.results.same_bug`);
+2. the finding with the same mistake at the same place (`fencepost.results.bugs.same_bug`);
 3. the finding of a cluster with the same diagnosis;
 4. the finding of another failure in its test's entry.
 
@@ -28,10 +28,10 @@ from checker.claims import asserted
 from fencepost.findings import passed_stories
 from fencepost.findings.finding import Finding, FurtherId, Size
 from fencepost.findings.sightings import Sighting
-from fencepost.results import bug_marks, expectations, former_ids, same_bug
-from fencepost.results.bug import Bug
-from fencepost.results.bug_marks import Basis, Mark
-from fencepost.results.signature import Signature
+from fencepost.results.bugs import bug_marks, expectations, former_ids, same_bug
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.bug_marks import Basis, Mark
+from fencepost.results.bugs.signature import Signature
 
 #: A violation, and the run that showed it.
 Seen = tuple[Sighting, Bug]

@@ -16,13 +16,13 @@ import msgspec
 
 from checker.claims import asserted
 from cluster.plurals import counted
-from fencepost import vocabulary
+from fencepost.basics import vocabulary
 from fencepost.findings.replay_record import Tally
-from fencepost.report.bug_entry import BugEntry
-from fencepost.report.explanation import Step
-from fencepost.results import own_steps
-from fencepost.results.bug_marks import Mark
-from fencepost.results.signature import Signature
+from fencepost.results.bugs import own_steps
+from fencepost.results.bugs.bug_marks import Mark
+from fencepost.results.bugs.signature import Signature
+from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.entries.explanation import Step
 
 
 class State(StrEnum):

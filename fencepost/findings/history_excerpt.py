@@ -14,10 +14,10 @@ import msgspec
 
 import checker
 from checker.history import NEMESIS, Event, HistoryError
-from fencepost.exits import UserError
-from fencepost.report import explanation
-from fencepost.report.explanation import Explanation
-from fencepost.run_folder import ORIGIN, RunFolder
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import ORIGIN, RunFolder
+from fencepost.results.entries import explanation
+from fencepost.results.entries.explanation import Explanation
 from fencepost.runs.provenance import source_files
 from fencepost.runs.results import node_evidence
 from fencepost.runs.results.stored_run import StoredRun

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from fencepost.findings.finding import Finding
 from fencepost.findings.sightings import Sighting
-from fencepost.results.bug import Bug
+from fencepost.results.bugs.bug import Bug
 from fencepost.runs.results.outcome import Status
 
 

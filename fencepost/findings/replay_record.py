@@ -1,4 +1,4 @@
-"""Adds up the runs of a finding's replay over suite runs, as evidence for `fencepost.evidence`.
+"""Adds up the runs of a finding's replay over suite runs, as evidence for `fencepost.results.evidence`.
 
 The record only grows. Unlike a suite run's counts, it is not replaced after a kill: each run in it has taken place.
 """
@@ -10,8 +10,8 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from fencepost.evidence import Evidence
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.evidence import Evidence
 from fencepost.scenario import Scenario, ScenarioError, read
 from fencepost.scenario.writer import to_plain
 

@@ -16,18 +16,18 @@ from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import proves_itself, worst_first
 from cluster.code_identity import build_digests, without_aliases
 from fencepost import scenario as scenarios
-from fencepost.atomic_files import document
+from fencepost.basics.atomic_files import document
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import accepted, replay_record
 from fencepost.findings.finding import Finding, StoryRun, SuiteRunCounts
-from fencepost.results.bug import Bug
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.signature import TEST_KINDS, Signature, lock_of
 from fencepost.results.of_run import below_floor
-from fencepost.results.signature import TEST_KINDS, Signature, lock_of
-from fencepost.run_folder import RunFolder
+from fencepost.results.stored_results import results_of
 from fencepost.runs.provenance import containers
 from fencepost.runs.results import stored_bugs
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.stored_results import results_of
 
 COMMIT_DIGITS = 12
 #: In the `run` section of a replay's results: the ID of the finding that it replays.

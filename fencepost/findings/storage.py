@@ -30,7 +30,8 @@ from typing import NamedTuple
 from checker.claims import asserted
 from checker.history import Event
 from fencepost import scenario as scenarios
-from fencepost.atomic_files import write_json, write_text
+from fencepost.basics.atomic_files import write_json, write_text
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import accepted, passed_stories, replay_record
 from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
@@ -38,12 +39,11 @@ from fencepost.findings.finding import Finding, State, SuiteRunCounts
 from fencepost.findings.replay_record import Tally
 from fencepost.findings.replayed import Replayed
 from fencepost.findings.sightings import REPLAY, Sighting, commit_of
-from fencepost.report.bug_entry import escaped
-from fencepost.results import expectations, own_steps
-from fencepost.results.bug import Bug
-from fencepost.results.same_bug import gravity
-from fencepost.results.signature import Signature
-from fencepost.run_folder import RunFolder
+from fencepost.results.bugs import expectations, own_steps
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.same_bug import gravity
+from fencepost.results.bugs.signature import Signature
+from fencepost.results.entries.bug_entry import escaped
 from fencepost.runs.results import bug_report, stored_bugs
 from fencepost.runs.results.result_entry import Entry
 

@@ -6,10 +6,10 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
-from fencepost import report
+from fencepost.basics.run_folder import RunFolder
+from fencepost.output import report
 from fencepost.output.summary import Summary
-from fencepost.results.bug import Bug
-from fencepost.run_folder import RunFolder
+from fencepost.results.bugs.bug import Bug
 
 
 def page(

@@ -14,13 +14,13 @@ from pathlib import Path
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from checker import severity
-from fencepost import command_hints
-from fencepost.atomic_files import write_text
-from fencepost.exits import Exit
+from fencepost.basics import command_hints
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.exits import Exit
+from fencepost.basics.run_folder import RunFolder
 from fencepost.output.summary import Summary
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
-from fencepost.run_folder import RunFolder
 
 #: The characters that XML 1.0 cannot hold, even escaped.
 _FORBIDDEN = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")

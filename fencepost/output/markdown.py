@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost.output.summary import Summary, Table
-from fencepost.report.bug_entry import escaped
+from fencepost.results.entries.bug_entry import escaped
 
 
 def page(summary: Summary) -> str:

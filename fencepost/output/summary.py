@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from checker.run_warnings import message_kind
 from checker.verdict import Verdict
-from fencepost.chance_table import ChanceTable
-from fencepost.exits import Exit
-from fencepost.report.bug_entry import Row
-from fencepost.results.bug import Bug
+from fencepost.basics.exits import Exit
+from fencepost.output.chance_table import ChanceTable
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.entries.bug_entry import Row
 from fencepost.results.gap import Kind
 from fencepost.results.result import Result
 

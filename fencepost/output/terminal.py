@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 from rich.console import Console
 
-from fencepost.chance_table import aligned
+from fencepost.basics.terminal_escaping import indented
+from fencepost.output.chance_table import aligned
 from fencepost.output.summary import Summary
-from fencepost.report import bug_entry
-from fencepost.report.bug_entry import WIDTH, wrapped
-from fencepost.terminal_escaping import indented
+from fencepost.results.entries import bug_entry
+from fencepost.results.entries.bug_entry import WIDTH, wrapped
 
 
 def show(summary: Summary, console: Console, *, verbose: bool = False) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
 
 
 class Kind(Enum):

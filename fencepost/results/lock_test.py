@@ -15,18 +15,18 @@ from checker.chance_counts import FaultCounts
 from checker.claims import node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
-from fencepost import vocabulary
-from fencepost.atomic_files import write_json
-from fencepost.diagnosis.frames import Frame as Frame
-from fencepost.diagnosis.frames import Source as Source
-from fencepost.diagnosis.mistakes import Mistake as Mistake
-from fencepost.exits import UserError
-from fencepost.results.bug import Bug
+from fencepost.basics import vocabulary
+from fencepost.basics.atomic_files import write_json
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.failure import BASICS as BASICS
+from fencepost.results.bugs.failure import Failure as Failure
 from fencepost.results.coverage import FileCoverage
-from fencepost.results.failure import BASICS as BASICS
-from fencepost.results.failure import Failure as Failure
+from fencepost.results.diagnosis.frames import Frame as Frame
+from fencepost.results.diagnosis.frames import Source as Source
+from fencepost.results.diagnosis.mistakes import Mistake as Mistake
 from fencepost.results.search_figures import SearchFigures
-from fencepost.run_folder import RunFolder
 
 FILE = RunFolder(Path()).test.name
 UNCONFIRMED = "seen, but no rerun has repeated it"
@@ -122,7 +122,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
     """The result of `fencepost test`.
 
     `guarantees` maps fault to claim to state. `protocol` lists the requests that the client sent in each situation
-    (`fencepost.locktest.cases.baseline_cases`), and `problems` says why the test is incomplete. `summary` says in one
+    (`locktest.cases.baseline_cases`), and `problems` says why the test is incomplete. `summary` says in one
     line how bad the result is.
 
     `cases` has each case's worst run, and `reruns` all other runs.

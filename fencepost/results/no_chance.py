@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, Count
-from fencepost.fault_rows import CLIENT_KILLS, CLIENT_PAUSES, NO_FAULT, PARTITIONS, by_row, row_label
+from fencepost.results.fault_rows import CLIENT_KILLS, CLIENT_PAUSES, NO_FAULT, PARTITIONS, by_row, row_label
 
 #: If more of a fault's challenged locks are blind, the reader is told which timeout would change that.
 BLIND_SHARE_MAX = 0.25

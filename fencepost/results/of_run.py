@@ -12,12 +12,12 @@ from checker.run_warnings import is_about_exceptions, message_kind
 from checker.severity import is_safety, proves_itself
 from checker.verdict import BELOW_FLOOR, COVERAGE, Results, Verdict
 from cluster.plurals import counted
-from fencepost import vocabulary
-from fencepost.report.bug_entry import BugEntry
-from fencepost.results.bug import Bug
+from fencepost.basics import vocabulary
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
-from fencepost.stored_results import AnyResults, results_of
+from fencepost.results.stored_results import AnyResults, results_of
 
 
 def result_of(results: Results | None, failure: str | None = None, interrupted: str | None = None) -> Result:

@@ -13,14 +13,14 @@ from pathlib import Path
 from checker.run_warnings import message_kind
 from checker.severity import harm_of, is_safety
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Finding, Results, Verdict
-from fencepost import vocabulary
-from fencepost.exits import Exit, worst
-from fencepost.report.bug_entry import BugEntry
-from fencepost.results.bug import Bug
+from fencepost.basics import vocabulary
+from fencepost.basics.exits import Exit, worst
+from fencepost.basics.vocabulary import plain
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import BASICS, UNCONFIRMED, CaseResult, LockTestResult, State
 from fencepost.results.result import Result
-from fencepost.vocabulary import plain
 
 _VERDICTS = {State.BROKEN: Verdict.INVALID, State.UNKNOWN: Verdict.UNKNOWN, State.HELD: Verdict.VALID}
 _NOT_ADDITIVE = ("nodes_with_clients", "fault_kinds")

@@ -12,9 +12,9 @@ from pathlib import Path
 
 from checker.chance_counts import Chances, total
 from checker.verdict import Verdict
-from fencepost.exits import Exit, worst
+from fencepost.basics.exits import Exit, worst
 from fencepost.results import no_chance
-from fencepost.results.bug import Bug
+from fencepost.results.bugs.bug import Bug
 from fencepost.results.gap import Gap, Kind
 
 

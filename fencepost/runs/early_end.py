@@ -18,7 +18,7 @@ from checker.bounds import SETTLE_NS
 from checker.claims.node_exits import EXIT
 from checker.history import Event
 from checker.service.outages import OUTAGE
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun
 from workloads.interpreter import KILLED

@@ -21,8 +21,8 @@ from collections.abc import Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from fencepost.command_hints import CALLED
-from fencepost.exits import Exit
+from fencepost.basics.command_hints import CALLED
+from fencepost.basics.exits import Exit
 
 SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
 #: Why a run stopped itself at the time that its caller gave.

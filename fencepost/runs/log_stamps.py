@@ -18,8 +18,8 @@ from cluster.libraries.clients import LibraryClients
 from cluster.places.base import Place, ReadsLogs, SupportsNodeInspection
 from cluster.places.processes.node_log import append_to
 from cluster.redaction import StreamRedactor
-from fencepost.report.node_logs import stamped
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.entries.node_logs import stamped
 
 INTERVAL_S = 0.05
 #: How early a timer may fire.

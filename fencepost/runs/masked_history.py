@@ -16,7 +16,7 @@ import msgspec
 from checker.events import HistoryWriter
 from cluster import redaction
 from fencepost.runs.results import node_evidence
-from fencepost.store import server_data
+from fencepost.runs.store import server_data
 
 
 class MaskingWriter(HistoryWriter):

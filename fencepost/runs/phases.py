@@ -25,7 +25,7 @@ from typing import Any
 
 from checker.history import Event, EventType, Recorder
 from cluster.errors import PlaceError
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import log_stamps
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.masked_history import MaskingWriter

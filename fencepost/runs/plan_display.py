@@ -8,10 +8,10 @@ from rich.text import Text
 from cluster.plurals import counted
 from cluster.quantities import format_duration
 from cluster.systems import GENERIC
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.terminal_escaping import indented
 from fencepost.runs.results import analysis
 from fencepost.scenario import Scenario, adapters, fault_plan, keepers, story, story_order
-from fencepost.terminal_escaping import indented
 from nemesis.schedule import PlannedFault
 
 #: A long run has hundreds of planned faults, so only the first are printed.

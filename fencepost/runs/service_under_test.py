@@ -32,7 +32,7 @@ from cluster.places.simulation_options import SupportsSimulationOptions
 from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
 from cluster.systems.contract_enforcement import Contract
 from cluster.systems.server import Server, serving
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import client_providers, lock_readiness, recording_proxies
 from fencepost.runs.client_entries import ClientEntries, SupportsEntries
 from fencepost.runs.connection_pool import ConnectionPool, Open

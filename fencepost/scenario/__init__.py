@@ -10,7 +10,6 @@ scenario.expect.met_by(results)           # whether a run had the expected verdi
 import importlib
 from typing import TYPE_CHECKING
 
-import checker.moved_modules  # noqa: F401
 from fencepost.scenario.syntax.yaml_document import Problem, ScenarioError
 
 if TYPE_CHECKING:

@@ -27,7 +27,7 @@ from cluster.registry import UnknownNameError, extend_import_path, is_own
 from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
 from cluster.venvs.wheels import is_distribution, is_project
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import program_adapter_file, replay_code_lookup, server_promises
 from fencepost.scenario.model import Scenario
 

@@ -14,7 +14,7 @@ import yaml
 from cluster import redaction, secret_forms
 from cluster.code_identity import repository_of
 from cluster.container_spec import Deployment
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import replay_code_lookup
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.replay_code_lookup import COMPOSE, stored_compose_file

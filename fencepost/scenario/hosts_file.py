@@ -17,7 +17,7 @@ from cluster.address import MAIN_PORT
 from cluster.errors import PlaceError
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.hosted_service import HostedService
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import replay_code_lookup
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, Problem, ScenarioError, open_yaml

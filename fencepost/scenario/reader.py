@@ -21,7 +21,7 @@ from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.plurals import counted
 from cluster.systems.base import node_counts
 from cluster.venvs.interpreters import A_PYTHON, specifier
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import (
     adapters,
     container_fields,

@@ -16,7 +16,7 @@ from cluster.errors import PlaceError
 from cluster.systems.base import image
 from cluster.systems.lockd import Lockd
 from cluster.systems.server import Server
-from fencepost.exits import UserError
+from fencepost.basics.exits import UserError
 from fencepost.scenario import prebuilt_images
 from fencepost.scenario.model import Scenario
 

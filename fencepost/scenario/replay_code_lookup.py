@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.code_identity import repository_of
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 
 #: The parts of versions.json that can have source files.
 LIBRARY, SYSTEM, COMPOSE = "library", "system", "compose"

@@ -10,7 +10,7 @@ from pathlib import Path
 import yaml
 
 import workloads
-from fencepost.exits import UserError
+from fencepost.basics.exits import UserError
 
 #: Directories in the package `workloads`. If two files have the same name, the first wins,
 #: and the other is called FOLDER/NAME.

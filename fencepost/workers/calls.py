@@ -18,8 +18,8 @@ from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
 from cluster import registry
 from cluster.redaction import redact
-from fencepost import command_hints
-from fencepost.exits import UserError
+from fencepost.basics import command_hints
+from fencepost.basics.exits import UserError
 from fencepost.scenario import Scenario, adapters
 
 T = TypeVar("T")

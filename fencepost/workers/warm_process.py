@@ -22,7 +22,7 @@ from typing import IO, Any
 
 from cluster.redaction import redact
 from fencepost import startup
-from fencepost.command_hints import CALLED
+from fencepost.basics.command_hints import CALLED
 from fencepost.runs.interrupts import end_with_caller, terminable
 from fencepost.workers.calls import LostError
 

@@ -14,7 +14,7 @@ from bench.releases.__main__ import median_s
 from bench.releases.bugs import BUGS, Measurement
 from cluster.libraries import adapter_metadata
 from fencepost import scenario
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.scenario.rules import trigger_validation
 
 

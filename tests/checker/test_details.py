@@ -7,8 +7,8 @@ import pytest
 
 import checker
 from checker import details
-from fencepost.diagnosis import first_violations
-from fencepost.stored_results import finding_of
+from fencepost.results.diagnosis import first_violations
+from fencepost.results.stored_results import finding_of
 from tests.fencepost.violations import two_holders
 
 

@@ -6,14 +6,14 @@ from dataclasses import replace
 import msgspec
 import pytest
 
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.filing import Filing
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.sightings import Sighting
-from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.results.lock_test import read_test
 from fencepost.results.of_test import judged
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from tests.compatibility.commands import unpack

@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from fencepost.locktest.clusters.cases import Plan
-from fencepost.locktest.lock_under_test import subject_of, with_nodes
+from fencepost.campaigns.locktest.clusters.cases import Plan
+from fencepost.campaigns.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.compatibility.commands import ROOT, STORED

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from cluster.places.networks import privileges
+from fencepost.basics.run_folder import RunFolder
 from fencepost.results.lock_test import read_test
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results import record
 from tests.compatibility import interface
 from tests.compatibility.commands import fencepost, unpack

@@ -9,8 +9,8 @@ import pytest
 
 from cluster.places.networks import privileges
 from fencepost.findings.finding import Finding
-from fencepost.report import bug_entry
-from fencepost.store import index
+from fencepost.results.entries import bug_entry
+from fencepost.runs.store import index
 from tests.compatibility.commands import fencepost, unpack
 from tests.compatibility.interface import contains
 from tests.needed import needs, needs_program

@@ -2,8 +2,8 @@
 
 import pytest
 
+from fencepost.gates.suites import entry_tests
 from fencepost.results.lock_test import read_test
-from fencepost.suites import entry_tests
 from tests.compatibility.commands import fencepost, unpack
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 from tests.fencepost.locktest.stories import accepting

@@ -12,8 +12,8 @@ import pytest
 from packaging.version import Version
 
 from cluster.node import cli as lockd
-from fencepost.audit.baseline import Baseline
 from fencepost.commands import app
+from fencepost.gates.audit.baseline import Baseline
 from nemesis.kinds import KINDS
 from tests.compatibility import interface
 from tests.compatibility.commands import ROOT, STORED, fencepost, unpack

@@ -8,9 +8,9 @@ import msgspec
 import pytest
 
 from cluster.wire import log
+from fencepost.gates.suites.journal import Journal
 from fencepost.results.lock_test import read_test
-from fencepost.store import index
-from fencepost.suites.journal import Journal
+from fencepost.runs.store import index
 from tests.compatibility import interface
 from tests.compatibility.commands import fencepost, unpack
 from tests.needed import needs_program

@@ -6,8 +6,27 @@ import sys
 
 import pytest
 
-from checker.moved_modules import MOVED
+import checker.moved_modules
+import fencepost.basics.moved_modules
 from tests.sampling import first_quick
+
+MOVED = checker.moved_modules.MOVED | fencepost.basics.moved_modules.MOVED
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("fencepost.suites.runner", "fencepost.gates.suites.runner"),
+        ("fencepost.locktest.result", "fencepost.results.lock_test"),
+        ("fencepost.locktest.search.totals", "fencepost.campaigns.locktest.periods.totals"),
+    ],
+)
+def test_a_moved_package_takes_its_modules_along(old, new):
+    assert importlib.import_module(old).__name__ == new
+
+
+def test_a_moved_package_gains_no_modules():
+    assert importlib.util.find_spec("fencepost.suites.missing") is None
 
 
 def test_an_old_path_is_the_same_module_as_the_new_one():

@@ -2,8 +2,8 @@
 
 import pytest
 
-from fencepost.results import failure
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.bugs import failure
 
 
 @pytest.mark.parametrize(

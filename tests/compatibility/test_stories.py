@@ -5,9 +5,9 @@ import json
 import msgspec
 import pytest
 
-from fencepost.audit.baseline import Baseline
 from fencepost.findings.finding import Finding
-from fencepost.report import bug_entry
+from fencepost.gates.audit.baseline import Baseline
+from fencepost.results.entries import bug_entry
 from fencepost.scenario import reader
 from tests.compatibility.commands import fencepost, unpack
 from tests.compatibility.interface import contains

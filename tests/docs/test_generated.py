@@ -22,7 +22,7 @@ def test_every_fault_and_option_is_described() -> None:
 
 def test_the_sample_locks_get_every_case_that_the_source_names() -> None:
     unlisted = {"neighbour_cases", "quorum_probe"}  # these decide how to test, and judge no lock
-    files = [file for file in (ROOT / "fencepost/locktest").rglob("*.py") if file.stem not in unlisted]
+    files = [file for file in (ROOT / "fencepost/campaigns/locktest").rglob("*.py") if file.stem not in unlisted]
     source = "".join(file.read_text(encoding="utf-8") for file in files)
     named = re.findall(r'(?:\.case|ClusterFault|RequestFault)\(\s*f?"([a-z][\w-]+)', source)
     page = (DIRECTORY / "cases.md").read_text(encoding="utf-8")

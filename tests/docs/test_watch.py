@@ -10,7 +10,7 @@ from pathlib import Path
 
 from checker.recordings.check import CLAIMS
 from checker.recordings.logs import EVENTS
-from fencepost.histories import field_map
+from fencepost.gates.histories import field_map
 from fencepost.watching.recorder import VARIABLE
 from tests.docs.markdown import DOCS, blocks, first_column
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from fencepost import worker_pools
+from fencepost.workers import worker_pools
 from tests.patience import PATIENCE_S
 
 

@@ -15,8 +15,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checker.history import NEMESIS, Event
-from fencepost.fuzzing.simulated import fuzz
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated import fuzz
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs import runner
 
 FILE = Path(__file__).with_suffix(".json")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from checker.verdict import ClaimResult, Finding, Results, Verdict
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Expectation, Scenario
 from workloads.spec import WorkloadSpec

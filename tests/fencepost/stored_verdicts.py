@@ -11,9 +11,9 @@ import tempfile
 from pathlib import Path
 
 from checker import Verdict, severity
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.results.stored_run import RunState, StoredRun
-from fencepost.store import index
+from fencepost.runs.store import index
 from tests.fencepost.typed import fencepost
 
 _CLAIM_ROW = re.compile(r'<th scope="row">([\w-]+)(?:<br>.*?)?</th>\s*<td><span class="chip ([a-z ]+)">')

@@ -3,7 +3,7 @@ import math
 
 import pytest
 
-from fencepost.atomic_files import write_json
+from fencepost.basics.atomic_files import write_json
 
 
 @pytest.mark.parametrize("value", [{"a": [1, {}, [], 1e300, 10**30]}, "é\n", math.inf, "\udc80", {1: None}])

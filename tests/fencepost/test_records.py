@@ -35,16 +35,16 @@ LISTS_OF_KINDS = {
     "checker/verifier/": "it is independent; `test_fault_traits` compares its list",
     "nemesis/faults/": "the kinds that one injector serves",
     "nemesis/walk/": "the kinds of one situation",
-    "fencepost/locktest/periods/": "the kinds of one mode; the others are drawn as hindrances",
-    "fencepost/fuzzing/simulated/variants.py": "a selection that the corpus depends on",
-    "fencepost/libraries/fixture_scenario.py": "the faults that the pytest fixture has methods for",
+    "fencepost/campaigns/locktest/periods/": "the kinds of one mode; the others are drawn as hindrances",
+    "fencepost/campaigns/fuzzing/simulated/variants.py": "a selection that the corpus depends on",
+    "fencepost/campaigns/libraries/fixture_scenario.py": "the faults that the pytest fixture has methods for",
 }
 LISTS_OF_CLAIMS = {
     "checker/verifier/": "it is independent; a test here compares its list",
     "checker/check.py": "the claims that the engine for long histories has code for",
     "checker/columns/claims.py": "that code",
-    "fencepost/diagnosis/clusters/incident.py": "the evidence that one diagnosis reads",
-    "fencepost/fuzzing/simulated/short_variants.py": "a selection that the corpus depends on",
+    "fencepost/results/diagnosis/clusters/incident.py": "the evidence that one diagnosis reads",
+    "fencepost/campaigns/fuzzing/simulated/short_variants.py": "a selection that the corpus depends on",
 }
 
 

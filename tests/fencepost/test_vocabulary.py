@@ -2,7 +2,7 @@
 
 import pytest
 
-from fencepost.vocabulary import plain
+from fencepost.basics.vocabulary import plain
 
 
 @pytest.mark.parametrize(("end_s", "shown"), [("18.796", "an acquire failed"), ("21.170", "for 2.5 s")])

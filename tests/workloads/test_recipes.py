@@ -9,8 +9,8 @@ from dataclasses import replace
 import pytest
 
 from cluster.mutants import MUTANTS
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS
 from fencepost.scenario import load
 from tests.docs.markdown import DOCS, ROOT, table
 

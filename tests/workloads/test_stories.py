@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.scenario import Scenario, load
 from tests.docs.markdown import DOCS, ROOT, table
 from tests.fencepost.started import finish, start

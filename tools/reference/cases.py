@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import Any
 
 from cluster.container_spec import Deployment, Role, Tier
-from fencepost.locktest.cases import (
+from fencepost.campaigns.locktest.cases import (
     baseline_cases,
     client_fault_cases,
     combined_cases,
@@ -26,7 +26,7 @@ from fencepost.locktest.cases import (
     usage_cases,
     wait_cases,
 )
-from fencepost.locktest.clusters import (
+from fencepost.campaigns.locktest.clusters import (
     deposed_leaders,
     disk_faults,
     failing_links,
@@ -38,8 +38,8 @@ from fencepost.locktest.clusters import (
     restarts,
     upgrades,
 )
-from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
-from fencepost.locktest.sequences import actions, added_faults, named_cases, scripts
+from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, subject_of
+from fencepost.campaigns.locktest.sequences import actions, added_faults, named_cases, scripts
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tools.reference.markdown import code, table

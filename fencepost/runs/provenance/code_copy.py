@@ -20,8 +20,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from cluster import code_identity
-from fencepost import secret_files
-from fencepost.run_folder import RunFolder
+from fencepost.basics import secret_files
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.provenance import source_files
 from fencepost.scenario import replay_code_lookup
 

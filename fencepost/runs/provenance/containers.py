@@ -17,9 +17,9 @@ from typing import Any, Protocol, runtime_checkable
 import yaml
 
 from cluster import code_identity
-from fencepost import secret_files
-from fencepost.atomic_files import write_text
-from fencepost.run_folder import RunFolder
+from fencepost.basics import secret_files
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.provenance.code_copy import CodeCopy
 from fencepost.scenario import Scenario, container_replay, replay_code_lookup
 from fencepost.scenario.replay_code_lookup import stored_compose_file

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from cluster import redaction, secret_forms
 from cluster.plurals import counted
-from fencepost import secret_files
-from fencepost.run_folder import RunFolder
+from fencepost.basics import secret_files
+from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 

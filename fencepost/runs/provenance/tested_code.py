@@ -22,8 +22,8 @@ from cluster.libraries.program_adapter import Program, prepare
 from cluster.pip_requirements import is_folder, normalized_name
 from cluster.systems.base import Launch, NodeView
 from cluster.systems.server import Server
-from fencepost.atomic_files import write_text
-from fencepost.run_folder import RunFolder
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.provenance import code_copy, containers, source_files
 from fencepost.scenario import Scenario, adapters, release_artefacts, replay_code_lookup
 from fencepost.scenario.replay_code_lookup import LIBRARY, SYSTEM

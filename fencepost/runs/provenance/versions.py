@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from cluster.places.ownership_markers import Harness
-from fencepost import version
+from fencepost.basics import version
 
 #: The libraries whose versions can change what a run does or finds.
 _LIBRARIES = ("docker", "jinja2", "junitparser", "msgspec", "paramiko", "psutil", "pyyaml", "rich", "typer")

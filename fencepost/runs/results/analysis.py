@@ -9,9 +9,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from checker.history import Event
-from fencepost import command_hints, report
-from fencepost.atomic_files import write_text
-from fencepost.run_folder import RunFolder
+from fencepost.basics import command_hints
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.run_folder import RunFolder
+from fencepost.output import report
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, keepers, story, suite_file

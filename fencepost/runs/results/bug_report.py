@@ -16,21 +16,21 @@ from checker.claims import asserted, leases, linearizable, node_exits, replica_d
 from checker.history import Event
 from checker.severity import is_safety, worst_first
 from cluster.code_identity import without_aliases
-from fencepost import vocabulary
-from fencepost.atomic_files import write_text
-from fencepost.diagnosis import clusters, first_violations
-from fencepost.exits import UserError
-from fencepost.report import bug_entry, explanation, node_logs, phrases, run_entries
-from fencepost.report.bug_entry import BugEntry, escaped
-from fencepost.report.descriptions import Recorded
-from fencepost.report.explanation import Step
-from fencepost.report.history_view import HistoryView
-from fencepost.results.violations import consequences
-from fencepost.run_folder import RunFolder
+from fencepost.basics import vocabulary
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.terminal_escaping import escape_controls
+from fencepost.results.bugs.violations import consequences
+from fencepost.results.diagnosis import clusters, first_violations
+from fencepost.results.entries import bug_entry, explanation, node_logs, phrases, run_entries
+from fencepost.results.entries.bug_entry import BugEntry, escaped
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.explanation import Step
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs.provenance import containers
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
-from fencepost.terminal_escaping import escape_controls
 
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40

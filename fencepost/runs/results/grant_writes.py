@@ -10,7 +10,7 @@ from checker.history import History, Operation
 from checker.options import Writes
 from cluster.wire.incidental_requests import HANDSHAKE, INCIDENTAL
 from cluster.wire.log import Record
-from fencepost.request_effects import has_stored, may_write
+from fencepost.results.request_effects import has_stored, may_write
 from nemesis.faults.clients import client_name
 
 

@@ -19,8 +19,8 @@ import msgspec
 from checker import Evidence
 from cluster.systems import lockd_evidence
 from cluster.systems.lockd_evidence import HISTORY, SupportsEvidence
-from fencepost.exits import UserError
-from fencepost.run_folder import ORIGIN, Origin
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import ORIGIN, Origin
 
 APPLIED = "applied.jsonl"
 FAILURES = "failures.jsonl"

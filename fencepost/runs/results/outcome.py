@@ -7,10 +7,10 @@ from enum import StrEnum
 from typing import Any
 
 from checker.verdict import Results, Verdict
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
+from fencepost.basics.run_folder import RunFolder
 from fencepost.results.of_run import result_of
 from fencepost.results.result import Result
-from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 
 

@@ -14,9 +14,9 @@ import msgspec
 import checker
 from cluster import public_names
 from cluster.places.ownership_markers import Harness
-from fencepost.atomic_files import write_json
-from fencepost.exits import UserError
-from fencepost.run_folder import RunFolder
+from fencepost.basics.atomic_files import write_json
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import Scenario, unmasked_names
 
 #: Incremented when an earlier version would misread the file. A new field with a default needs no new format.

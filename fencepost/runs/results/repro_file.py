@@ -15,10 +15,10 @@ from checker.claims.catalog import CATALOG
 from checker.history import Event
 from cluster import places
 from cluster.redaction import mask
-from fencepost.atomic_files import write_text
-from fencepost.report import bug_entry
-from fencepost.report.bug_entry import BugEntry
-from fencepost.results import fair_replay
+from fencepost.basics.atomic_files import write_text
+from fencepost.results.bugs import fair_replay
+from fencepost.results.entries import bug_entry
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario, ScenarioError, override

@@ -15,13 +15,13 @@ from dataclasses import replace
 
 import checker
 from cluster.libraries.adapter_metadata import Adapter
-from fencepost.diagnosis import source_lines
-from fencepost.diagnosis.blame import Blame
-from fencepost.diagnosis.mistakes import NO_HEARTBEAT, Mistake
-from fencepost.report import bug_entry, explanation
-from fencepost.report.bug_entry import BugEntry
-from fencepost.report.run_entries import LibraryRun
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.diagnosis import source_lines
+from fencepost.results.diagnosis.blame import Blame
+from fencepost.results.diagnosis.mistakes import NO_HEARTBEAT, Mistake
+from fencepost.results.entries import bug_entry, explanation
+from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.entries.run_entries import LibraryRun
 from fencepost.runs import recording_proxies
 from fencepost.runs.results import analysis, bug_report
 from fencepost.runs.results.outcome import Outcome

@@ -12,19 +12,19 @@ from checker import Verdict
 from checker.claims import asserted
 from checker.history import History, HistoryError
 from checker.severity import is_safety
-from fencepost.atomic_files import document
-from fencepost.diagnosis.conclusions import conclude
-from fencepost.exits import UserError
-from fencepost.report import bug_entry, explanation
-from fencepost.report.run_entries import LibraryRun
-from fencepost.results import bug_marks, same_bug, violations
-from fencepost.results.bug import Bug
+from fencepost.basics.atomic_files import document
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.bugs import bug_marks, same_bug, violations
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.signature import lock_of
+from fencepost.results.diagnosis.conclusions import conclude
+from fencepost.results.entries import bug_entry, explanation
+from fencepost.results.entries.run_entries import LibraryRun
 from fencepost.results.lock_test import read_test
-from fencepost.results.signature import lock_of
-from fencepost.run_folder import RunFolder
+from fencepost.results.stored_results import finding_of, read_results, results_of
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
-from fencepost.stored_results import finding_of, read_results, results_of
 from workloads.spec import Step
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import checker
 from checker.history import HistoryError
-from fencepost.report import picture_svg
-from fencepost.report.bug_entry import BugEntry
-from fencepost.report.history_view import HistoryView
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.output.report import picture_svg
+from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs.results.stored_run import StoredRun
 
 

@@ -23,13 +23,13 @@ from cluster import systems
 from cluster.places.ownership_markers import Harness
 from cluster.registry import UnknownNameError
 from cluster.wire import log
-from fencepost.atomic_files import document
-from fencepost.exits import UserError
-from fencepost.run_folder import RunFolder
+from fencepost.basics.atomic_files import document
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.stored_results import results_of
 from fencepost.runs.results import judging, node_evidence, record
 from fencepost.runs.results.record import Record, Rules
 from fencepost.scenario import Scenario, ScenarioError, adapters, read
-from fencepost.stored_results import results_of
 
 #: How much of a history's end to search for the last phase marker. Only pending calls complete after it.
 TAIL_BYTES = 1_000_000

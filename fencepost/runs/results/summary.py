@@ -12,12 +12,12 @@ from checker.history import Event
 from checker.timeline import NANOSECONDS
 from checker.verdict import COVERAGE, Results, Verdict
 from cluster.plurals import counted
-from fencepost import vocabulary
-from fencepost.console import verdicts
-from fencepost.exits import Exit
+from fencepost.basics import vocabulary
+from fencepost.basics.exits import Exit
+from fencepost.output.console import verdicts
 from fencepost.output.summary import Summary
-from fencepost.report.bug_entry import Row
-from fencepost.results.bug import Bug
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.entries.bug_entry import Row
 from fencepost.runs.provenance import code_copy
 from fencepost.runs.results import analysis, stored_bugs
 from fencepost.runs.results.outcome import Outcome

@@ -10,8 +10,8 @@ from rich.table import Table
 from rich.text import Text
 
 from checker.verdict import Verdict
-from fencepost.store.index import Run
-from fencepost.terminal_escaping import indented
+from fencepost.basics.terminal_escaping import indented
+from fencepost.runs.store.index import Run
 
 _STYLES = {
     Verdict.VALID: "bold green",

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from cluster.plurals import counted
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
 from fencepost.runs.results.outcome import Outcome
 
 

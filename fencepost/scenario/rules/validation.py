@@ -24,7 +24,7 @@ from cluster.registry import UnknownNameError
 from cluster.systems import version_selection
 from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import adapters, container_fields, credentials, fault_plan, story
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.rules import dead_ends, step_capability_checks, stories, trigger_validation, walks

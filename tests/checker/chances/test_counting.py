@@ -7,8 +7,8 @@ import checker
 from checker import Options, Plan, Promises
 from checker.chance_counts import FAILOVER, FULL_CRASH, LOST_LOCK, Count, of_exclusion
 from checker.check import Engine, check_file
-from fencepost.chance_table import ChanceTable
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.output.chance_table import ChanceTable
 from fencepost.results import no_chance
 from fencepost.scenario import load
 from tests.checker import script

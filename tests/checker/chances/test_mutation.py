@@ -9,9 +9,9 @@ import pytest
 import checker
 from checker.chance_counts import GUARANTEES, LOST_LOCK, ONE_HOLDER, TOKENS
 from checker.promises import EVERYTHING
-from fencepost.atomic_files import write_json
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.run_folder import RunFolder
+from fencepost.basics.atomic_files import write_json
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs.results import judging
 from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun

@@ -12,8 +12,8 @@ from checker import Options, Promises
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM, SERVER_OUT
 from checker.faults.known_limits import CLOSED, FAILOVER, LIMITS, POWER_LOSS, SERVER_CLOCK, SERVER_LOSS
 from cluster.wire import log
-from fencepost.console.verdicts import news
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.output.console.verdicts import news
 from fencepost.runs.results import judging
 from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun

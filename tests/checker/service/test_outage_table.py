@@ -9,9 +9,9 @@ import pytest
 import checker
 from checker import Engine, Options, Verdict
 from checker.faults.rules import Rule
-from fencepost.console import verdicts
+from fencepost.output.console import verdicts
 from fencepost.results.of_run import result_of
-from fencepost.stored_results import results_of
+from fencepost.results.stored_results import results_of
 from tests.checker.proofs import write
 from tests.checker.service.outage_table import (
     BEYOND_S,

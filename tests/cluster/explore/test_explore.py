@@ -8,7 +8,7 @@ from cluster.explore.state_space import State
 from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 from cluster.node.protocol import Acquire, Inspect
-from fencepost.lockd_tools import model_checking
+from fencepost.campaigns.lockd_tools import model_checking
 from tests.sampling import first_quick
 
 

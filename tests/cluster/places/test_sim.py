@@ -36,8 +36,8 @@ ONE_RUN = """
 import hashlib, sys
 from pathlib import Path
 from fencepost.runs import runner
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.fuzzing.simulated.variants import variant
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.variants import variant
 import msgspec
 run = simulate(variant(runner.load(Path(sys.argv[1])), int(sys.argv[2])))
 assert run.failure is None, run.failure

@@ -25,7 +25,7 @@ from cluster.readiness import await_ready
 from cluster.systems.base import NodeUnreachable, client_nodes, packages
 from cluster.systems.server import missing
 from fencepost import scenario as scenarios
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import fault_plan
 from nemesis.faults.clocks import EXACT

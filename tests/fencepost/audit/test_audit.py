@@ -11,8 +11,8 @@ import subprocess
 
 import pytest
 
-from fencepost.audit import checksums, home_paths
-from fencepost.report import bug_entry
+from fencepost.gates.audit import checksums, home_paths
+from fencepost.results.entries import bug_entry
 from fencepost.runs.results import node_evidence
 from tests.fencepost.audit.calm_scenario import CALM
 from tests.fencepost.typed import fencepost

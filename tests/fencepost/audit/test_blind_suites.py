@@ -9,10 +9,10 @@ import pytest
 import checker
 from checker.promises import EVERYTHING
 from cluster.mutants import MUTANTS
-from fencepost.audit.assessment import Assessment, AuditedRun
-from fencepost.audit.fault_table import FaultTable
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.gates.audit.assessment import Assessment, AuditedRun
+from fencepost.gates.audit.fault_table import FaultTable
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import load

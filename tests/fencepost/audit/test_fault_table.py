@@ -7,12 +7,12 @@ import pytest
 
 import checker
 from checker.chance_counts import ONE_HOLDER, Count, FaultCounts
-from fencepost.audit.fault_table import Cell, FaultTable
-from fencepost.audit.overview import Overview
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.gates.audit.fault_table import Cell, FaultTable
+from fencepost.gates.audit.overview import Overview
 from fencepost.results.lock_test import CaseResult, Failure, LockTestResult, State
 from fencepost.results.search_figures import SearchFigures
-from fencepost.run_folder import RunFolder
 from fencepost.scenario import load
 from tests.fencepost.audit.calm_scenario import CALM
 from tests.fencepost.report.renewing import two_holders

@@ -10,12 +10,12 @@ import msgspec
 import pytest
 
 from cluster.code_identity import Subject
-from fencepost.audit import untested
-from fencepost.audit.assessment import Assessment, AuditedRun
-from fencepost.audit.fault_table import FaultTable
-from fencepost.audit.report import Audit
-from fencepost.fault_rows import row_of
-from fencepost.report import bug_entry
+from fencepost.gates.audit import untested
+from fencepost.gates.audit.assessment import Assessment, AuditedRun
+from fencepost.gates.audit.fault_table import FaultTable
+from fencepost.gates.audit.report import Audit
+from fencepost.results.entries import bug_entry
+from fencepost.results.fault_rows import row_of
 from fencepost.results.lock_test import CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.results.of_test import merged
 from fencepost.runs.results.outcome import Status

@@ -8,8 +8,8 @@ import json
 import msgspec
 import pytest
 
-from fencepost.audit.assessment import Assessment, AuditedRun
-from fencepost.locktest.clusters import faults
+from fencepost.campaigns.locktest.clusters import faults
+from fencepost.gates.audit.assessment import Assessment, AuditedRun
 from fencepost.results.lock_test import BASICS, CaseResult, LockTestResult, State
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry

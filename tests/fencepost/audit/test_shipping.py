@@ -9,9 +9,9 @@ import pytest
 
 from cluster import systems
 from cluster.code_identity import Subject
-from fencepost import run_or_test
-from fencepost.audit import subject_check
-from fencepost.suites.comparison import Change
+from fencepost.campaigns import run_or_test
+from fencepost.gates.audit import subject_check
+from fencepost.gates.suites.comparison import Change
 from tests.fencepost.typed import fencepost
 
 LOAD = """

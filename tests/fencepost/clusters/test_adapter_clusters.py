@@ -14,11 +14,11 @@ from cluster.container_spec import LeaderProbe
 from cluster.errors import PlaceError
 from cluster.places.docker.compose import images, ports, project
 from fencepost import scenario as scenarios
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.clusters.cases import Plan
+from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
-from fencepost.exits import UserError
-from fencepost.locktest.clusters.cases import Plan
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results import analysis
 from fencepost.scenario import ScenarioError, adapters, fault_plan, suite_file
 from fencepost.scenario.lock_test import LockTestSpec

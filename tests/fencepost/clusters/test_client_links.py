@@ -13,7 +13,7 @@ from cluster.libraries import client_network
 from cluster.places.base import Link
 from cluster.systems.base import NodeUnreachable
 from fencepost import scenario as scenarios
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import container_fields, fault_plan
 from nemesis.faults.clocks import EXACT

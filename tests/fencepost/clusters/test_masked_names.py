@@ -14,10 +14,11 @@ from hypothesis import strategies as st
 from cluster import public_names, redaction, secret_forms
 from cluster.container_spec import Deployment
 from cluster.places.docker.compose import compose_cli, masking
-from fencepost import atomic_files, scenario
-from fencepost.results import violations
-from fencepost.results.signature import lock_of
-from fencepost.run_folder import RunFolder
+from fencepost import scenario
+from fencepost.basics import atomic_files
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.bugs import violations
+from fencepost.results.bugs.signature import lock_of
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.scenario import adapters, container_replay
 from fencepost.scenario.writer import dump_repro

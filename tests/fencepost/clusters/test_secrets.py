@@ -13,7 +13,7 @@ from cluster import redaction, secret_forms
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
 from cluster.places.docker.compose import compose_cli, masking, project
-from fencepost.maintenance import doctor
+from fencepost.commands.maintenance import doctor
 from fencepost.runs.provenance import stored_secrets
 from tests.fencepost import everyones_lock
 from tests.needed import needs_program

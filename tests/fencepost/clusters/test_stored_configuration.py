@@ -17,7 +17,7 @@ from cluster.container_spec import Deployment
 from cluster.errors import DeploymentError
 from cluster.places.docker import engine
 from cluster.places.docker.compose import images, masking, project
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.provenance import containers
 from fencepost.scenario import Scenario, container_replay
 from fencepost.scenario.replay_code_lookup import stored_compose_file

@@ -16,10 +16,10 @@ from unittest import mock
 import pytest
 from rich.console import Console
 
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.results import analysis
-from fencepost.store import layout
+from fencepost.runs.store import layout
 from tests.fencepost.synthetic import chaos
 from tests.fencepost.typed import ROOT, TINY, fencepost, written
 from tests.patience import PATIENCE_S

@@ -10,8 +10,8 @@ import sys
 
 import pytest
 
-from fencepost.fuzzing.simulated import simulated_run
-from fencepost.terminal_escaping import quoted
+from fencepost.basics.terminal_escaping import quoted
+from fencepost.campaigns.fuzzing.simulated import simulated_run
 from tests.fencepost.typed import fencepost
 from tests.patience import PATIENCE_S, until
 

@@ -5,10 +5,10 @@ import json
 import pytest
 
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Finding, Results, Verdict
-from fencepost import changed_calls, run_or_test
-from fencepost.locktest import runner
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns import changed_calls, run_or_test
+from fencepost.campaigns.locktest import runner
 from fencepost.results.lock_test import CaseResult, Failure, LockTestResult, State
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import LockTestSpec

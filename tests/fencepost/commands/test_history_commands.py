@@ -20,7 +20,7 @@ from checker.formats.export import Target, export
 from checker.history import Event, History
 from checker.verdict import CitedOperation, ClaimResult, Finding, Results, Verdict
 from fencepost import cli, commands
-from fencepost.histories import check as checking
+from fencepost.gates.histories import check as checking
 from tests.checker import script
 from tests.checker.foreign import HAZELCAST, JEPSEN_LOG
 

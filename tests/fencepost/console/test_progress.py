@@ -6,8 +6,8 @@ import pytest
 from rich.console import Console
 
 from checker.history import Event
-from fencepost.console import progress as module
-from fencepost.console.progress import Progress, shown
+from fencepost.output.console import progress as module
+from fencepost.output.console.progress import Progress, shown
 from tests.fencepost.synthetic import MS, Script, chaos
 
 

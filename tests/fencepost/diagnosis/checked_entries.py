@@ -7,13 +7,13 @@ import msgspec
 import checker
 from checker.faults.unseen_syncs import CAVEAT
 from cluster.libraries.runtime import line_trace
-from fencepost.atomic_files import document
-from fencepost.locktest.results import bug_entries
-from fencepost.report import bug_entry, explanation, picture
-from fencepost.report.history_view import HistoryView
-from fencepost.run_folder import RunFolder
+from fencepost.basics.atomic_files import document
+from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.vocabulary import plain
+from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.results.entries import bug_entry, explanation, picture
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.vocabulary import plain
 from tests.fencepost.diagnosis import fact_check, proofs
 
 

@@ -3,7 +3,7 @@
 import checker
 from checker import Options, Promises
 from checker.verdict import CitedOperation
-from fencepost.diagnosis import clusters, facts
+from fencepost.results.diagnosis import clusters, facts
 from tests.fencepost.diagnosis.cluster_histories import (
     fault,
     grant,

@@ -6,7 +6,7 @@ import checker
 from checker.claims import replica_digests
 from checker.lock.grant_intervals import calls_by_grant
 from checker.unknown_outcomes import settle
-from fencepost.report.bug_entry import PROOF
+from fencepost.results.entries.bug_entry import PROOF
 from fencepost.runs.results import judging
 
 

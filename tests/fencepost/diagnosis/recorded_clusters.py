@@ -14,10 +14,10 @@ from msgspec.structs import replace
 
 import checker
 from checker.events import NEMESIS, Event
-from fencepost.report import run_entries
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.entries import run_entries
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.diagnosis.failovers import diagnosis_of
 

@@ -10,13 +10,13 @@ import checker
 from checker import Options, Promises
 from checker.timeline import Timeline
 from cluster.wire.log import Record
-from fencepost.diagnosis import culprit
-from fencepost.diagnosis.blame import Blame
-from fencepost.report import run_entries
-from fencepost.report.bug_entry import CLIENT, SERVER
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.diagnosis import culprit
+from fencepost.results.diagnosis.blame import Blame
+from fencepost.results.entries import run_entries
+from fencepost.results.entries.bug_entry import CLIENT, SERVER
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs.results import bug_report
 from tests.fencepost.diagnosis import fact_check
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader

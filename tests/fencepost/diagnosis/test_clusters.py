@@ -11,11 +11,11 @@ import pytest
 import checker
 from checker import Options, Promises
 from cluster.wire.log import Record
-from fencepost.diagnosis import clusters
-from fencepost.report import bug_entry, run_entries
-from fencepost.report.bug_entry import BugEntry
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
+from fencepost.results.diagnosis import clusters
+from fencepost.results.entries import bug_entry, run_entries
+from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
 from tests.fencepost.diagnosis.cluster_histories import (
     call,
     denied,

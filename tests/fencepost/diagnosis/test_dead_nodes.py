@@ -3,8 +3,8 @@
 import pytest
 
 import checker
-from fencepost.diagnosis import mistakes
-from fencepost.diagnosis.blame import Blame
+from fencepost.results.diagnosis import mistakes
+from fencepost.results.diagnosis.blame import Blame
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history
 
 REFUSED = "info raised ConnectionRefusedError"

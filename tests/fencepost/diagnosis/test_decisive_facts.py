@@ -8,15 +8,15 @@ from msgspec import structs
 
 import checker
 from checker import History, Options, Promises
-from fencepost import vocabulary
-from fencepost.diagnosis import culprit, facts, mistakes, source_lines
-from fencepost.diagnosis.blame import Blame
-from fencepost.diagnosis.clusters import diagnose, wording
-from fencepost.diagnosis.clusters.cluster import Cluster
-from fencepost.locktest.results import bug_entries
-from fencepost.report import bug_entry, phrases
-from fencepost.results import same_bug
-from fencepost.run_folder import RunFolder
+from fencepost.basics import vocabulary
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.results.bugs import same_bug
+from fencepost.results.diagnosis import culprit, facts, mistakes, source_lines
+from fencepost.results.diagnosis.blame import Blame
+from fencepost.results.diagnosis.clusters import diagnose, wording
+from fencepost.results.diagnosis.clusters.cluster import Cluster
+from fencepost.results.entries import bug_entry, phrases
 from fencepost.runs.results import bug_report, step_table
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from tests.fencepost.diagnosis import recorded_clusters

@@ -11,13 +11,13 @@ from msgspec import structs
 import checker
 from checker import Options, Promises
 from checker.history import History
-from fencepost.diagnosis import culprit, first_violations, mistakes, observations, source_lines
-from fencepost.diagnosis.client_traces import Entry, Traces
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.results import bug_entries
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results import bug_entries
-from fencepost.report import bug_entry, explanation
-from fencepost.run_folder import RunFolder
+from fencepost.results.diagnosis import culprit, first_violations, mistakes, observations, source_lines
+from fencepost.results.diagnosis.client_traces import Entry, Traces
+from fencepost.results.entries import bug_entry, explanation
 from fencepost.runs.results import bug_report, source_line_rerun
 from tests.checker import script
 from tests.fencepost.locktest import replay

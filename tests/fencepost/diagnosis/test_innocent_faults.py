@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from checker import History, Verdict
-from fencepost.diagnosis import clusters, first_violations
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
-from fencepost.report import bug_entry
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
+from fencepost.results.diagnosis import clusters, first_violations
+from fencepost.results.entries import bug_entry
 from fencepost.scenario import load
 from tests.fencepost.typed import fencepost
 

@@ -3,8 +3,8 @@
 import pytest
 
 from checker import History
-from fencepost.diagnosis import observations
-from fencepost.diagnosis.blame import Blame
+from fencepost.results.diagnosis import observations
+from fencepost.results.diagnosis.blame import Blame
 from tests.fencepost.diagnosis import recorded_clusters
 
 #: The failure's name, the fault at its origin, and a word of the cause and of the fix. "" means that there is none.

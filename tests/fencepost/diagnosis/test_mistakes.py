@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from fencepost.diagnosis import clusters, culprit, mistakes
+from fencepost.results.diagnosis import clusters, culprit, mistakes
 from fencepost.results.lock_test import Mistake
 from tests.docs.markdown import DOCS
 from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused

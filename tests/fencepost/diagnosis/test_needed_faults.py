@@ -3,8 +3,8 @@
 import pytest
 
 from checker import Promises
-from fencepost.diagnosis import clusters
-from fencepost.diagnosis.clusters import Experiment
+from fencepost.results.diagnosis import clusters
+from fencepost.results.diagnosis.clusters import Experiment
 from tests.fencepost.diagnosis.cluster_histories import call, denied, fault, grant, history, leader
 from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing
 

@@ -3,9 +3,9 @@
 import pytest
 
 from checker import Options
-from fencepost.diagnosis import culprit, mistakes
-from fencepost.report.descriptions import Conclusions, Recorded, describe
-from fencepost.report.history_view import HistoryView
+from fencepost.results.diagnosis import culprit, mistakes
+from fencepost.results.entries.descriptions import Conclusions, Recorded, describe
+from fencepost.results.entries.history_view import HistoryView
 from tests.fencepost.diagnosis import proofs
 from tests.fencepost.diagnosis.cluster_histories import fault, history, leader
 from tests.fencepost.diagnosis.cluster_histories import grant as granted_at

@@ -12,10 +12,10 @@ from checker.history import Event, History
 from checker.verdict import CitedOperation
 from cluster.libraries.runtime import line_trace
 from cluster.wire.log import Record
-from fencepost.diagnosis import source_lines
-from fencepost.diagnosis.blame import Blame
-from fencepost.diagnosis.client_traces import Traces
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.diagnosis import source_lines
+from fencepost.results.diagnosis.blame import Blame
+from fencepost.results.diagnosis.client_traces import Traces
 from tests.sampling import first_quick
 
 #: A client library. `arrived` has the times at which a proxy would have seen its requests.

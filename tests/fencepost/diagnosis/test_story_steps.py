@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from fencepost.diagnosis import facts
-from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.results.diagnosis import facts
+from fencepost.results.diagnosis.clusters.cluster import Cluster
 from tests.fencepost.diagnosis.cluster_histories import fault, grant, history, leader
 from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, diagnosis_of, finding_of
 

@@ -8,10 +8,10 @@ import pytest
 from rich.console import Console
 
 from checker import History, Options
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
-from fencepost.report import picture_text
-from fencepost.report.history_view import HistoryView
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
+from fencepost.results.entries import picture_text
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs import runner
 from tests.fencepost.diagnosis import checked_entries, fact_check, proofs, recorded_clusters
 from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run

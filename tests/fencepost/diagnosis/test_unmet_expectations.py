@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from checker import History, severity
-from fencepost.diagnosis import clusters, first_violations
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.shrinking.shrink import NothingToShrinkError, Shrinker
+from fencepost.results.diagnosis import clusters, first_violations
 from fencepost.scenario import load
-from fencepost.shrinking.shrink import NothingToShrinkError, Shrinker
 
 STORY = """\
 place: sim

@@ -5,13 +5,13 @@ from unittest import mock
 
 import msgspec
 
-from fencepost.atomic_files import write_json
-from fencepost.locktest.results import bug_entries
+from fencepost.basics.atomic_files import write_json
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.results import bug_entries
 from fencepost.results.lock_test import FILE
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.store import layout
+from fencepost.runs.store import layout
 from tests.fencepost.locktest import replay
 
 

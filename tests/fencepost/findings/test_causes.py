@@ -8,7 +8,7 @@ import pytest
 
 from fencepost.findings import storage
 from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
-from fencepost.results.signature import Signature
+from fencepost.results.bugs.signature import Signature
 from fencepost.scenario.adapters import SHIPPED
 from tests.compatibility import commands
 from tests.fencepost.suites.made_up_runs import Story, night

@@ -5,16 +5,16 @@ from dataclasses import replace
 import pytest
 import yaml
 
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging.failure_marks import of_search
 from fencepost.findings.sightings import REPLAY
-from fencepost.locktest.judging.failure_marks import of_search
-from fencepost.report.bug_entry import BugEntry
-from fencepost.results.bug_marks import Basis, Mark, of_diagnosis
-from fencepost.results.same_bug import in_a_replay
-from fencepost.run_folder import RunFolder
+from fencepost.gates.suites.early_filing import EarlyFiling
+from fencepost.results.bugs.bug_marks import Basis, Mark, of_diagnosis
+from fencepost.results.bugs.same_bug import in_a_replay
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs.results import stored_bugs
 from fencepost.scenario import read
 from fencepost.scenario.replay_code_lookup import stored_compose_file
-from fencepost.suites.early_filing import EarlyFiling
 from tests.fencepost.findings.filed_failures import OVERLAP, built, outcome, replayed
 from tests.fencepost.suites.made_up_runs import Story, night
 

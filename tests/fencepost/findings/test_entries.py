@@ -10,14 +10,14 @@ import pytest
 import yaml
 from msgspec import structs
 
-from fencepost.atomic_files import document
+from fencepost.basics.atomic_files import document
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import storage
-from fencepost.report import bug_entry
-from fencepost.report.bug_entry import BugEntry
-from fencepost.run_folder import RunFolder
+from fencepost.gates.suites.reports import Reports
+from fencepost.results.entries import bug_entry
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs.results import stored_bugs
 from fencepost.scenario.lock_test import LockTestSpec
-from fencepost.suites.reports import Reports
 from tests.fencepost import printed
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay

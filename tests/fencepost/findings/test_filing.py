@@ -8,12 +8,12 @@ import pytest
 
 from bench.finding_pairs import is_new
 from bench.request_faults import BROKEN
-from fencepost.atomic_files import write_json
+from fencepost.basics.atomic_files import write_json
+from fencepost.campaigns.locktest.judging.failure_marks import of_search
 from fencepost.findings.replaced_cases import is_replaced
-from fencepost.locktest.judging.failure_marks import of_search
-from fencepost.results.bug_marks import Basis, Mark
+from fencepost.gates.suites.summary import result_of
+from fencepost.results.bugs.bug_marks import Basis, Mark
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
-from fencepost.suites.summary import result_of
 from tests.fencepost.findings.filed_failures import (
     OVERLAP,
     built,

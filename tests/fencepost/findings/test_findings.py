@@ -9,7 +9,7 @@ import pytest
 
 from fencepost.findings import accepted
 from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
-from fencepost.results.signature import Signature
+from fencepost.results.bugs.signature import Signature
 from fencepost.scenario import ScenarioError
 
 OVERLAP = Signature("mutual-exclusion", "overlap", ("partition",), "lockd")

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from fencepost.diagnosis.mistakes import NO_HEARTBEAT
-from fencepost.results.bug_marks import Basis, Mark
-from fencepost.results.same_bug import Clues, within_a_test
+from fencepost.results.bugs.bug_marks import Basis, Mark
+from fencepost.results.bugs.same_bug import Clues, within_a_test
+from fencepost.results.diagnosis.mistakes import NO_HEARTBEAT
 
 DENIED = Clues("answers", "hold", runs=frozenset("a"), faultless=True, call="release", kind="denied")
 ON_CLUSTER = replace(DENIED, cause="contention", runs=frozenset("b"), fault=("no-fault", ""))

@@ -2,9 +2,9 @@
 
 import pytest
 
-from fencepost.run_folder import RunFolder
-from fencepost.store import index
-from fencepost.suites import comparison
+from fencepost.basics.run_folder import RunFolder
+from fencepost.gates.suites import comparison
+from fencepost.runs.store import index
 from tests.fencepost.findings.filed_failures import built, outcome
 from tests.fencepost.suites.made_up_runs import Story, night
 

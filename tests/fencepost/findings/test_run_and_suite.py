@@ -2,7 +2,7 @@
 
 import pytest
 
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.results import stored_bugs
 from tests.fencepost.suites.made_up_runs import Story, night
 

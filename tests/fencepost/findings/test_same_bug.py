@@ -7,12 +7,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging.failure_marks import of_search
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.judging.failure_marks import of_search
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.results.failure import Failure, Trigger
-from fencepost.results.signature import TEST_FAILURE, Signature, lock_of
-from fencepost.run_folder import RunFolder
+from fencepost.results.bugs.failure import Failure, Trigger
+from fencepost.results.bugs.signature import TEST_FAILURE, Signature, lock_of
 from tests.fencepost.findings.filed_failures import as_test, outcome
 from tests.fencepost.locktest.judging.constructed_results import on_cluster, on_redis, tokens, turn_with_token  # noqa: F401
 from tests.fencepost.locktest.periods.scripted_search import search
@@ -116,7 +116,9 @@ def test_an_earlier_period_of_the_cluster_counts_as_a_fault():
 @pytest.mark.usefixtures("tokens")
 @pytest.mark.parametrize(("moment", "entries"), [("during", 1), ("before", 2)])
 def test_one_fault_that_breaks_another_safety_check_in_its_rerun_is_one_entry(moment, entries, monkeypatch):
-    monkeypatch.setattr("fencepost.replays.reduction.stored.applies_to", lambda _: False)  # a story needs no rerun
+    monkeypatch.setattr(
+        "fencepost.campaigns.replays.reduction.stored.applies_to", lambda _: False
+    )  # a story needs no rerun
     repeated_token = turn_with_token(0, 50) + turn_with_token(1, 50)
     stories = {"cluster.split.leader": Story(**{moment: repeated_token}), "*.alone": Story(during=TWO_HOLDERS)}
     done = on_cluster(stories, ("cluster.split.leader",), tokens="per-key")

@@ -8,13 +8,13 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
-from fencepost.locktest import campaign, runner
-from fencepost.locktest.clusters import worker
-from fencepost.locktest.clusters.cases import Plan
-from fencepost.locktest.periods import periods
-from fencepost.locktest.running import case_directories
-from fencepost.locktest.running.case_executor import Executor
-from fencepost.locktest.running.load import Load
+from fencepost.campaigns.locktest import campaign, runner
+from fencepost.campaigns.locktest.clusters import worker
+from fencepost.campaigns.locktest.clusters.cases import Plan
+from fencepost.campaigns.locktest.periods import periods
+from fencepost.campaigns.locktest.running import case_directories
+from fencepost.campaigns.locktest.running.case_executor import Executor
+from fencepost.campaigns.locktest.running.load import Load
 from nemesis.spec import FaultSpec
 from tests.checker import script
 from tests.fencepost import typed

@@ -7,15 +7,15 @@ import pytest
 import yaml
 
 from cluster.places.docker.compose import project as compose_project
-from fencepost.ci import workflow
-from fencepost.locktest import seeded_runs
-from fencepost.locktest.clusters import cases, disk_faults
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.periods import modes, periods
+from fencepost.campaigns.locktest import seeded_runs
+from fencepost.campaigns.locktest.clusters import cases, disk_faults
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.periods import modes, periods
+from fencepost.gates.ci import workflow
+from fencepost.gates.suites.planning import Plan
 from fencepost.scenario import ScenarioError, fault_plan, load, suite_file
 from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.rules.validation import rule_violations
-from fencepost.suites.planning import Plan
 
 pytestmark = pytest.mark.usefixtures("compose_once")
 

@@ -6,8 +6,8 @@ from dataclasses import replace
 from itertools import islice
 
 from cluster.places.sim.coverage_ids import Family, edges, family_of
-from fencepost.fuzzing.simulated import corpus, fuzz
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated import corpus, fuzz
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.scenario import load
 from tests.fencepost.fuzzing.shipped_scenarios import shipped
 

@@ -11,9 +11,9 @@ import pytest
 from cluster.places.simulation_options import SimulationOptions
 from cluster.systems.base import Outcome
 from fencepost import scenario as scenarios
-from fencepost.fuzzing.simulated import edge_case_inputs as things
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.fuzzing.simulated.variants import UNUSUAL_FROM, all_seeds, variant
+from fencepost.campaigns.fuzzing.simulated import edge_case_inputs as things
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.variants import UNUSUAL_FROM, all_seeds, variant
 from fencepost.runs import runner
 from fencepost.runs.connection_pool import ConnectionPool
 from fencepost.scenario.rules.validation import rule_violations

@@ -9,15 +9,15 @@ from unittest import mock
 import pytest
 
 from checker.verdict import Results
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.fuzzing import dispatch
+from fencepost.campaigns.fuzzing.dispatch import Engine, Searched
+from fencepost.campaigns.fuzzing.simulated.fuzz import Tally
+from fencepost.campaigns.locktest import runner
+from fencepost.campaigns.locktest.running.activity import CountingExecutor
+from fencepost.campaigns.locktest.running.case_executor import Executor
 from fencepost.commands import cluster_fuzz, per_seed_fuzz, simulated_fuzz
-from fencepost.fuzzing import dispatch
-from fencepost.fuzzing.dispatch import Engine, Searched
-from fencepost.fuzzing.simulated.fuzz import Tally
-from fencepost.locktest import runner
-from fencepost.locktest.running.activity import CountingExecutor
-from fencepost.locktest.running.case_executor import Executor
 from fencepost.results.lock_test import Failure, LockTestResult
-from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec

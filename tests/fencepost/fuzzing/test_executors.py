@@ -16,10 +16,10 @@ from pathlib import Path
 import pytest
 
 from fencepost import scenario as scenarios
-from fencepost import worker_pools
-from fencepost.exits import Exit
-from fencepost.fuzzing.simulated import fuzz
-from fencepost.fuzzing.simulated.fuzz import JobResult, Tally
+from fencepost.basics.exits import Exit
+from fencepost.campaigns.fuzzing.simulated import fuzz
+from fencepost.campaigns.fuzzing.simulated.fuzz import JobResult, Tally
+from fencepost.workers import worker_pools
 from tests.fencepost import dask_cluster
 from tests.fencepost.dask_cluster import worker
 from tests.fencepost.typed import fencepost

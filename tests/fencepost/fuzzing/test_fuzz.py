@@ -20,23 +20,24 @@ from checker.history import Event
 from checker.options import Options
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost import scenario as scenarios
-from fencepost import worker_pools
+from fencepost.basics.exits import Exit, Finished
+from fencepost.campaigns.fuzzing.simulated import fuzz
+from fencepost.campaigns.fuzzing.simulated.fuzz import Job, JobResult, Tally
+from fencepost.campaigns.fuzzing.simulated.simulated_run import SimulatedRun, simulate
+from fencepost.campaigns.fuzzing.simulated.variants import mutate, seeds_of, variant
+from fencepost.campaigns.lockd_tools import kill_matrix as matrix
+from fencepost.campaigns.shrinking import candidates as simpler
+from fencepost.campaigns.shrinking import shrink
 from fencepost.commands import shrink as shrink_command
 from fencepost.commands import simulated_fuzz
-from fencepost.exits import Exit, Finished
-from fencepost.fuzzing.simulated import fuzz
-from fencepost.fuzzing.simulated.fuzz import Job, JobResult, Tally
-from fencepost.fuzzing.simulated.simulated_run import SimulatedRun, simulate
-from fencepost.fuzzing.simulated.variants import mutate, seeds_of, variant
-from fencepost.lockd_tools import kill_matrix as matrix
-from fencepost.report import explanation, operation_diagram, picture_svg, run_entries
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
+from fencepost.output.report import operation_diagram, picture_svg
+from fencepost.results.entries import explanation, run_entries
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs import quorum_recovery, runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.rules.validation import rule_violations
-from fencepost.shrinking import candidates as simpler
-from fencepost.shrinking import shrink
+from fencepost.workers import worker_pools
 from nemesis.spec import FaultSpec
 from tests.sampling import first_quick
 from workloads.scripted_steps import ACTIONS
@@ -147,7 +148,7 @@ def test_time_for_no_run_at_all_gives_no_verdict() -> None:
 
 
 class Engine:
-    """A `fencepost.worker_pools.Engine` with that pool."""
+    """A `fencepost.workers.worker_pools.Engine` with that pool."""
 
     def __init__(self, pool: Executor) -> None:
         self._pool = pool

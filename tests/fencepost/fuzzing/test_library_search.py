@@ -11,18 +11,18 @@ import pytest
 from bench import libraries as bench
 from checker.faults.exemptions import STARVATION
 from checker.verdict import ClaimResult, Finding, Results, Verdict
-from fencepost.findings_page.facts import FIELD
-from fencepost.fuzzing.simulated.fuzz import JobResult
-from fencepost.locktest import seeded_runs
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.fuzzing.simulated.fuzz import JobResult
+from fencepost.campaigns.locktest import seeded_runs
+from fencepost.gates.findings_page.facts import FIELD
+from fencepost.gates.suites import entry_runner, per_seed
+from fencepost.gates.suites.planning import Job
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
-from fencepost.suites import entry_runner, per_seed
-from fencepost.suites.planning import Job
 
 ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
 

@@ -14,9 +14,9 @@ from cluster.node.members import Members
 from cluster.node.messages import VoteReply
 from cluster.places.sim.election_quorum_check import Elections
 from fencepost import scenario as scenarios
-from fencepost.fuzzing.simulated import fuzz, fuzz_scheduler
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.fuzzing.simulated.variants import SHORT_FROM, is_short, mutate, variant
+from fencepost.campaigns.fuzzing.simulated import fuzz, fuzz_scheduler
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.variants import SHORT_FROM, is_short, mutate, variant
 from fencepost.scenario.rules.validation import rule_violations
 from nemesis.spec import FaultSpec
 from tests.fencepost.fuzzing.shipped_scenarios import shipped

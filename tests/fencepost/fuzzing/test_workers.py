@@ -23,7 +23,7 @@ in_processes(work, [(0,), (os.getpid(),)], 2)
 
 SPAWNED = """
 import os, signal, time
-from fencepost import worker_pools
+from fencepost.workers import worker_pools
 
 pool = worker_pools.named(None, 2).open()
 for future in [pool.submit(os.getpid), pool.submit(time.sleep, 0.0)]:

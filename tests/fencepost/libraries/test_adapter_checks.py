@@ -13,8 +13,8 @@ import pytest
 from checker import Promises
 from cluster.places.sim.loop import VirtualLoop
 from cluster.systems.base import UNABLE, Outcome
-from fencepost.libraries import adapter_checks
-from fencepost.libraries.adapter_checks import CheckStatus
+from fencepost.campaigns.libraries import adapter_checks
+from fencepost.campaigns.libraries.adapter_checks import CheckStatus
 
 
 class Clients:

@@ -12,15 +12,15 @@ import pytest
 
 from cluster.libraries import adapter_metadata
 from cluster.registry import UnknownNameError
+from fencepost.basics.exits import UserError
 from fencepost.commands.findings_page import RUNS, TESTS, saved
-from fencepost.exits import UserError
-from fencepost.findings_page import facts, guarantees, page, run_summaries
-from fencepost.findings_page.run_summaries import RunCounts
+from fencepost.gates.findings_page import facts, guarantees, page, run_summaries
+from fencepost.gates.findings_page.run_summaries import RunCounts
+from fencepost.gates.suites import latest_releases
 from fencepost.results.lock_test import LockTestResult, State
+from fencepost.runs.store import index
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.suite_file import SuiteEntry, load
-from fencepost.store import index
-from fencepost.suites import latest_releases
 from tests.docs.markdown import DOCS
 
 #: Read on first use, or every pytest worker would spend a second on it while collecting.

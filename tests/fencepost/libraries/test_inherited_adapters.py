@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from cluster.registry import UnknownNameError
+from fencepost.basics.exits import UserError
 from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
-from fencepost.exits import UserError
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.lock_test import LockTestSpec
 

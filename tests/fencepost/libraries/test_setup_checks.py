@@ -11,8 +11,8 @@ from cluster.places.docker.compose.leader_probe import LeaderTracker
 from cluster.places.docker.compose.probe_runner import ProbeRunner
 from cluster.systems.server import Tcp
 from cluster.venvs import InstallError
-from fencepost.libraries import setup_checks
-from fencepost.libraries.adapter_checks import CheckStatus
+from fencepost.campaigns.libraries import setup_checks
+from fencepost.campaigns.libraries.adapter_checks import CheckStatus
 from fencepost.scenario import adapters
 from tests.fencepost.clusters import team as teams
 from tests.fencepost.clusters.own_adapter import SERVICES, adapter, load, team  # noqa: F401

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cluster.places.networks import privileges
-from fencepost.libraries.starter_stories import STORIES
+from fencepost.campaigns.libraries.starter_stories import STORIES
 from fencepost.scenario import adapters, reader
 from tests.fencepost.typed import fencepost
 from tests.needed import needs, needs_program

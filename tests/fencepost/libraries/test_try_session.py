@@ -6,9 +6,9 @@ from unittest import mock
 import pytest
 
 from cluster.errors import PlaceError
-from fencepost.exits import UserError
-from fencepost.libraries import try_session
-from fencepost.run_folder import RunFolder
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.libraries import try_session
 from fencepost.runs.time_budgets import NotReadyError, PhaseError
 from fencepost.scenario import read
 

@@ -6,7 +6,7 @@ import checker
 from checker import Options, Promises
 from checker.history import History
 from cluster.wire.log import Record
-from fencepost.diagnosis.blame import Blame
+from fencepost.results.diagnosis.blame import Blame
 from tests.checker import script
 
 

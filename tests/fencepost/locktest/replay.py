@@ -44,22 +44,22 @@ import yaml
 
 import checker
 from cluster.libraries.runtime import line_trace
-from fencepost.atomic_files import document, write_json
-from fencepost.diagnosis import client_traces
-from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest.cases import combined_cases, contention_cases, node_cases
-from fencepost.locktest.clusters import lock_states, worker
-from fencepost.locktest.clusters.cases import Plan, cluster_of
-from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning import scheduler
-from fencepost.locktest.planning.next_cases import Job, next_cases
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.sequences import actions, generation
+from fencepost.basics.atomic_files import document, write_json
+from fencepost.basics.run_folder import ORIGIN, RunFolder
+from fencepost.campaigns.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.campaigns.locktest.cases import combined_cases, contention_cases, node_cases
+from fencepost.campaigns.locktest.clusters import lock_states, worker
+from fencepost.campaigns.locktest.clusters.cases import Plan, cluster_of
+from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning import scheduler
+from fencepost.campaigns.locktest.planning.next_cases import Job, next_cases
+from fencepost.campaigns.locktest.planning.state import LockTestState
+from fencepost.campaigns.locktest.sequences import actions, generation
 from fencepost.results import lock_test
+from fencepost.results.diagnosis import client_traces
 from fencepost.results.lock_test import read_test
-from fencepost.run_folder import ORIGIN, RunFolder
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun

@@ -12,15 +12,15 @@ import checker
 from checker import Options, Promises
 from checker.history import History
 from cluster.wire.log import WireLog
-from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.judging.run_log import RunLog
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning import request_plan, scheduler
-from fencepost.locktest.planning.scheduler import Scheduler
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.running.load import Load
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.judging.run_log import RunLog
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning import request_plan, scheduler
+from fencepost.campaigns.locktest.planning.scheduler import Scheduler
+from fencepost.campaigns.locktest.planning.state import LockTestState
+from fencepost.campaigns.locktest.running.load import Load
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

@@ -11,8 +11,8 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.places.docker import engine
 from cluster.places.docker.compose import compose_cli
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.judging.tolerance import Tolerance
 
 ROLES = {"n1": "leader", "n2": "follower", "n3": "follower"}
 TERMS = "lease_ms=3000 wait_ms=0"

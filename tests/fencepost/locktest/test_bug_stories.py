@@ -12,21 +12,21 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from fencepost.console import progress
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest import bug_stories
+from fencepost.campaigns.locktest.bug_stories import BugStories
+from fencepost.campaigns.replays.reduction import stored
+from fencepost.campaigns.replays.reduction.stored import Reduced, Reduction
 from fencepost.findings import storage
-from fencepost.locktest import bug_stories
-from fencepost.locktest.bug_stories import BugStories
-from fencepost.replays.reduction import stored
-from fencepost.replays.reduction.stored import Reduced, Reduction
-from fencepost.report import bug_entry
+from fencepost.gates.suites.early_filing import NewBugs
+from fencepost.output.console import progress
+from fencepost.results.entries import bug_entry
 from fencepost.results.lock_test import Failure
-from fencepost.run_folder import RunFolder
+from fencepost.results.stored_results import results_of
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import read
 from fencepost.scenario.reproduces import Reproduces
-from fencepost.stored_results import results_of
-from fencepost.suites.early_filing import NewBugs
 from tests.fencepost.suites.made_up_runs import Story
 
 SCENARIO = """

@@ -2,10 +2,10 @@
 
 from rich.console import Console
 
-from fencepost.locktest import runner
-from fencepost.locktest.cases.baseline_cases import ACQUIRE, REFUSED
-from fencepost.locktest.judging import confirmation
-from fencepost.locktest.judging.run_log import RunLog
+from fencepost.campaigns.locktest import runner
+from fencepost.campaigns.locktest.cases.baseline_cases import ACQUIRE, REFUSED
+from fencepost.campaigns.locktest.judging import confirmation
+from fencepost.campaigns.locktest.judging.run_log import RunLog
 from tests.fencepost.locktest.scripted_lock import SLOW, TWO_HOLDERS, attempt, subject
 
 

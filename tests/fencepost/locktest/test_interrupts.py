@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from fencepost.basics.exits import Finished
+from fencepost.campaigns.locktest import runner
+from fencepost.campaigns.locktest.results import summary
 from fencepost.commands.test import run_test
-from fencepost.exits import Finished
-from fencepost.locktest import runner
-from fencepost.locktest.results import summary
 from fencepost.output import junit, markdown
 from fencepost.results import lock_test
 from fencepost.results.lock_test import read_test
@@ -41,9 +41,9 @@ SERVICE = "fencepost.runs.service_under_test:Service"
 PHASES = {
     "installing": ("fencepost.scenario.container_fields", "prepare", "SIGTERM", False),
     "starting": (SERVICE, "start", "SIGINT", False),
-    "running": ("fencepost.locktest.judging.run_log:RunLog", "add", "SIGINT", True),
+    "running": ("fencepost.campaigns.locktest.judging.run_log:RunLog", "add", "SIGINT", True),
     "stopping": (SERVICE, "close", "SIGINT", True),
-    "writing": ("fencepost.locktest.results.html_report", "render", "SIGINT", True),
+    "writing": ("fencepost.campaigns.locktest.results.html_report", "render", "SIGINT", True),
 }
 
 

@@ -6,7 +6,7 @@ import json
 import pytest
 import yaml
 
-from fencepost.histories import field_map
+from fencepost.gates.histories import field_map
 
 FIELDS = {
     "events": {"granted": "*got it*", "released": "*freed it*"},

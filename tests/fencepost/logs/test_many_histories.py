@@ -11,9 +11,9 @@ import sys
 import pytest
 from junitparser import JUnitXml
 
-from fencepost.console.progress_line import LOG_S, ProgressLine
-from fencepost.histories import check as checking
-from fencepost.histories import discovery
+from fencepost.gates.histories import check as checking
+from fencepost.gates.histories import discovery
+from fencepost.output.console.progress_line import LOG_S, ProgressLine
 from tests.fencepost.typed import ROOT, fencepost
 
 

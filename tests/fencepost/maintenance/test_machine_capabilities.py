@@ -11,9 +11,9 @@ from cluster import places
 from cluster.places import fuse_mount
 from cluster.places.networks import privileges
 from cluster.places.processes import vdso_clock
-from fencepost.maintenance import doctor, machine_capabilities
-from fencepost.maintenance.doctor import Check
-from fencepost.maintenance.machine_capabilities import failed_requirements, unsupported_faults, unusable_places
+from fencepost.commands.maintenance import doctor, machine_capabilities
+from fencepost.commands.maintenance.doctor import Check
+from fencepost.commands.maintenance.machine_capabilities import failed_requirements, unsupported_faults, unusable_places
 from fencepost.scenario import load
 from tests.needed import needs
 

@@ -11,8 +11,8 @@ import pytest
 from cluster.places import leftovers
 from cluster.places.leftovers import Leftover
 from cluster.places.ownership_markers import Harness
-from fencepost.exits import Exit, UserError
-from fencepost.maintenance import cleanup as upkeep
+from fencepost.basics.exits import Exit, UserError
+from fencepost.commands.maintenance import cleanup as upkeep
 from nemesis.fault_ledger import Entry, Ledger, unfinished
 from tests.fencepost.started import SHORT, finish, history_has, nodes_of, start
 from tests.patience import until

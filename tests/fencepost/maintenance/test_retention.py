@@ -12,7 +12,7 @@ from cluster.places import leftovers
 from cluster.places.leftovers import Leftover
 from cluster.places.ownership_markers import Harness
 from fencepost.findings import storage
-from fencepost.store import index
+from fencepost.runs.store import index
 from tests.compatibility.commands import unpack
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost

@@ -8,8 +8,8 @@ from checker.verdict import ClaimResult, Results, Verdict
 from fencepost import api
 from fencepost.output import html, junit, markdown, terminal
 from fencepost.output.summary import Summary
-from fencepost.report.bug_entry import BugEntry
-from fencepost.results.bug import Bug
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
 

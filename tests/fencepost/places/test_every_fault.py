@@ -24,7 +24,7 @@ from cluster.places.processes import vdso_clock
 from cluster.readiness import await_ready
 from cluster.systems.base import LockClient
 from cluster.systems.lockd import Lockd
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.phases import Run
 from fencepost.scenario import Scenario, fault_plan, load

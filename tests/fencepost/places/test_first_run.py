@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from fencepost.report import bug_entry
+from fencepost.results.entries import bug_entry
 from tests import ordinary_user
 from tests.fencepost import typed
 from tests.needed import needs, needs_program

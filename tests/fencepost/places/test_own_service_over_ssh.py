@@ -11,17 +11,17 @@ import pytest
 from cluster.places import leftovers
 from cluster.places.base import SHAPING, Capability
 from cluster.places.ssh import cleanup_records
-from fencepost.exits import Exit
-from fencepost.fuzzing import dispatch
-from fencepost.locktest.clusters.cases import Plan, cluster_of
-from fencepost.locktest.judging.omissions import Omissions
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning import machine_gaps
+from fencepost.basics.exits import Exit
+from fencepost.campaigns.fuzzing import dispatch
+from fencepost.campaigns.locktest.clusters.cases import Plan, cluster_of
+from fencepost.campaigns.locktest.judging.omissions import Omissions
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning import machine_gaps
+from fencepost.gates.suites.entry_runner import collect
 from fencepost.runs.host_turn import NO_PROXY
 from fencepost.scenario import load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from fencepost.suites.entry_runner import collect
 from tests import ssh_hosts
 from tests.fencepost import typed
 from tests.fencepost.places.hosted_lock import ADAPTER, SECONDS, run

@@ -16,7 +16,7 @@ from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.place import SshPlace
 from cluster.readiness import await_ready
 from cluster.systems.server import Server, shell
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
 from fencepost.scenario import hosts_file
 from tests import ssh_hosts
 from tests.fencepost.places.hosted_lock import ADAPTER, SECONDS, run

@@ -5,7 +5,7 @@ import sys
 
 from uv import find_uv_bin
 
-from fencepost.ci import install_source
+from fencepost.gates.ci import install_source
 from tests.wheels import project, wheel
 
 RELEASES = {"1.0": "NX", "1.1": "", "1.2": "nx"}

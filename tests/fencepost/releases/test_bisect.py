@@ -18,13 +18,13 @@ from cluster.container_spec import Deployment
 from cluster.places.docker import image_build
 from cluster.places.docker.compose import project
 from cluster.systems.credentials import Tls
-from fencepost import run_or_test
 from fencepost import scenario as scenarios
-from fencepost.ci import gitlab_pipeline, workflow
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns import run_or_test
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
-from fencepost.results.signature import Signature
-from fencepost.run_folder import RunFolder
+from fencepost.gates.ci import gitlab_pipeline, workflow
+from fencepost.results.bugs.signature import Signature
 from fencepost.runs.provenance import containers
 from fencepost.scenario import container_replay, prebuilt_images
 from fencepost.scenario.writer import dump_repro

@@ -17,10 +17,10 @@ import yaml
 from cluster.places.docker import image_build
 from cluster.systems.lockd import Lockd
 from cluster.venvs.installer import index_settings
-from fencepost.ci import gitlab_pipeline, install_source, workflow
-from fencepost.ci.workflow import SUITE, WORKFLOWS
-from fencepost.exits import UserError
-from fencepost.suites.entry_runner import collect
+from fencepost.basics.exits import UserError
+from fencepost.gates.ci import gitlab_pipeline, install_source, workflow
+from fencepost.gates.ci.workflow import SUITE, WORKFLOWS
+from fencepost.gates.suites.entry_runner import collect
 from tests.docker_engine import engine
 from tests.fencepost.releases.repository import git, make
 from tests.fencepost.suites.calm import CALM

@@ -11,11 +11,11 @@ from docker.models.images import Image
 from cluster.code_identity import Subject, build_digests
 from cluster.places.docker import node_image
 from cluster.places.docker.compose import compose_cli, images
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.gates.suites import comparison
 from fencepost.runs.provenance import containers, tested_code
+from fencepost.runs.store import index
 from fencepost.scenario.replay_code_lookup import stored_compose_file
-from fencepost.store import index
-from fencepost.suites import comparison
 from tests.fencepost.releases.repository import git, make
 
 

@@ -10,14 +10,14 @@ import pytest
 
 import checker
 from fencepost import scenario as scenarios
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import history_excerpt, storage
 from fencepost.findings.finding import State
-from fencepost.report import explanation
-from fencepost.run_folder import RunFolder
+from fencepost.results.entries import explanation
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.store import index
 from fencepost.scenario import adapters
-from fencepost.store import index
 from tests.checker import script
 from tests.fencepost.releases.repository import SCENARIO, git, make, wheel_of
 from tests.fencepost.report.renewing import explain_finding

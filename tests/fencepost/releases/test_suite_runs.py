@@ -9,13 +9,13 @@ import pytest
 
 from fencepost.findings import accepted, storage
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
-from fencepost.report import explanation
-from fencepost.results.signature import Signature
+from fencepost.gates.suites.findings_update import conclude
+from fencepost.results.bugs.signature import Signature
+from fencepost.results.entries import explanation
 from fencepost.runs import runner
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import ScenarioError
-from fencepost.suites.findings_update import conclude
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 

@@ -12,15 +12,15 @@ import pytest
 from cluster.places.docker.compose import project as compose_project
 from cluster.venvs import cache_folder, interpreters, wheels
 from fencepost import scenario as scenarios
-from fencepost.remote import inputs, mirror, requirements
-from fencepost.remote import project as projects
-from fencepost.remote.project import Project
-from fencepost.remote.results import Inbox, Outbox, Parcel
+from fencepost.runs.store import layout
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from fencepost.store import layout
-from fencepost.worker_pools import EngineError
+from fencepost.workers.remote import inputs, mirror, requirements
+from fencepost.workers.remote import project as projects
+from fencepost.workers.remote.project import Project
+from fencepost.workers.remote.results import Inbox, Outbox, Parcel
+from fencepost.workers.worker_pools import EngineError
 
 ADAPTER = """
 class Lock:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster import own_version
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
 from tests.fencepost import dask_cluster
 from tests.fencepost.dask_cluster import worker
 from tests.fencepost.started import ROOT, finish, start

@@ -1,1 +1,1 @@
-"""Tests of `fencepost.replays`."""
+"""Tests of `fencepost.campaigns.replays`."""

@@ -3,8 +3,8 @@
 from typing import NamedTuple
 
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Finding, Results, Verdict
-from fencepost.report import bug_entry
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.entries import bug_entry
 from fencepost.runs.results.outcome import Outcome
 
 CHECK = "mutual-exclusion"

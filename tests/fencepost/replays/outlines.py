@@ -2,7 +2,7 @@
 
 import math
 
-from fencepost.replays.reduction.outline import Call, Election, Fault, Outline
+from fencepost.campaigns.replays.reduction.outline import Call, Election, Fault, Outline
 from fencepost.scenario import load
 from nemesis.spec import FaultSpec
 

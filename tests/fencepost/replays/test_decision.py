@@ -9,11 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from checker import Finding, Verdict
-from fencepost import replays, run_or_test
-from fencepost.diagnosis import first_violations
-from fencepost.replays import driver
-from fencepost.replays.workers import Workers
-from fencepost.report import bug_entry
+from fencepost.campaigns import replays, run_or_test
+from fencepost.campaigns.replays import driver
+from fencepost.campaigns.replays.workers import Workers
+from fencepost.results.diagnosis import first_violations
+from fencepost.results.entries import bug_entry
 from fencepost.runs.results import repro_file
 from fencepost.scenario import fault_plan, load
 from tests.fencepost.replays import outcomes

@@ -8,14 +8,14 @@ import pytest
 
 import checker
 from checker.timeline import Timeline
-from fencepost.diagnosis.clusters.cluster import Cluster
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.lockd_tools.kill_matrix import scenarios_for
-from fencepost.locktest.clusters.cases import cluster_of
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.replays.reduction import reducer, stored
-from fencepost.replays.reduction.drafts import drafts
-from fencepost.replays.reduction.retelling import retold
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.lockd_tools.kill_matrix import scenarios_for
+from fencepost.campaigns.locktest.clusters.cases import cluster_of
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.replays.reduction import reducer, stored
+from fencepost.campaigns.replays.reduction.drafts import drafts
+from fencepost.campaigns.replays.reduction.retelling import retold
+from fencepost.results.diagnosis.clusters.cluster import Cluster
 from fencepost.scenario import load, override
 from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.lock_test import LockTestSpec

@@ -7,8 +7,8 @@ import pytest
 
 import workloads
 from checker import Promises
-from fencepost.replays.edits import follow
-from fencepost.replays.promise_changes import given_up
+from fencepost.campaigns.replays.edits import follow
+from fencepost.campaigns.replays.promise_changes import given_up
 from fencepost.scenario import load, read
 from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.reproduces import Reproduces

@@ -2,7 +2,7 @@
 
 import pytest
 
-from fencepost.evidence import Evidence, Risk
+from fencepost.results.evidence import Evidence, Risk
 
 
 @pytest.mark.parametrize(

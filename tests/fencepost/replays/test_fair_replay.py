@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 import checker
-from fencepost.replays import Shown, judge, wanted
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.replays import Shown, judge, wanted
 from fencepost.runs.results import repro_file
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import read

@@ -8,10 +8,10 @@ import pytest
 
 from checker.history import NEMESIS, Event
 from checker.timeline import BUSY, Timeline
-from fencepost.replays import Shown
-from fencepost.replays.reduction import reducer, trials
-from fencepost.replays.reduction.lookahead import Lookahead, Wanted
-from fencepost.replays.reduction.reducer import OutOfTimeError, Performance
+from fencepost.campaigns.replays import Shown
+from fencepost.campaigns.replays.reduction import reducer, trials
+from fencepost.campaigns.replays.reduction.lookahead import Lookahead, Wanted
+from fencepost.campaigns.replays.reduction.reducer import OutOfTimeError, Performance
 from fencepost.scenario import fixed_addresses
 from fencepost.scenario.reproduces import Reproduces
 from tests.fencepost.replays.outlines import OUTLINE, kinds, scenario

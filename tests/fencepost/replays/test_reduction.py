@@ -11,16 +11,16 @@ from rich.console import Console
 
 import checker
 from checker.story import rounds
+from fencepost.basics.exits import Finished
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.replays import Shown, reports
+from fencepost.campaigns.replays.reduction import failed_drafts, reducer, stored
+from fencepost.campaigns.replays.reduction.outline import Call
+from fencepost.campaigns.replays.reduction.reducer import OutOfTimeError, Performance
+from fencepost.campaigns.replays.reduction.retelling import retold
+from fencepost.campaigns.replays.reduction.trial_end import TrialEnd
 from fencepost.commands.shrink import shrink
-from fencepost.exits import Finished
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.replays import Shown, reports
-from fencepost.replays.reduction import failed_drafts, reducer, stored
-from fencepost.replays.reduction.outline import Call
-from fencepost.replays.reduction.reducer import OutOfTimeError, Performance
-from fencepost.replays.reduction.retelling import retold
-from fencepost.replays.reduction.trial_end import TrialEnd
-from fencepost.report import bug_entry
+from fencepost.results.entries import bug_entry
 from fencepost.runs import runner
 from fencepost.scenario import load, override
 from fencepost.scenario.reproduces import Reproduces

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from fencepost import replays
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns import replays
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs.results import repro_file
 from fencepost.scenario import fault_plan, load
 from tests.fencepost.replays import outcomes

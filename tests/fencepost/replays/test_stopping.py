@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import checker
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import violation_watch
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 import checker
 from checker.history import NEMESIS
-from fencepost.report import RunInfo, render
+from fencepost.output.report import RunInfo, render
 from tests.fencepost.synthetic import chaos
 from tests.fencepost.violations import two_holders
 

@@ -7,10 +7,10 @@ import msgspec
 import checker
 from checker import Options
 from checker.history import NEMESIS, Event
-from fencepost.report import explanation, run_entries
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
-from fencepost.stored_results import finding_of
+from fencepost.results.entries import explanation, run_entries
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
+from fencepost.results.stored_results import finding_of
 
 S = 1_000_000_000
 

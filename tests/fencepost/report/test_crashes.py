@@ -3,10 +3,10 @@
 import pytest
 
 import checker
-from fencepost.report import bug_entry, run_entries
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.entries import bug_entry, run_entries
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
 from tests.fencepost.report.logged_runs import logged
 
 FRAMES = [f"\tat org.db.Header.read{'x' * depth}(Header.java:67)" for depth in range(20)]

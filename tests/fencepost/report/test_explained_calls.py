@@ -10,8 +10,8 @@ from checker import Options, Promises
 from checker.history import NEMESIS
 from checker.operations import readable_operations
 from cluster.wire.log import Record
-from fencepost import report
-from fencepost.report import operation_diagram
+from fencepost.output import report
+from fencepost.output.report import operation_diagram
 from tests.checker import generate
 from tests.fencepost.report.renewing import S, Script, explained, two_holders
 from tests.sampling import first_quick

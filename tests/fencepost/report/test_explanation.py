@@ -11,8 +11,9 @@ import pytest
 import checker
 from checker.operations import readable_operations
 from checker.promises import Promises
-from fencepost.report import RunInfo, explanation, operation_diagram, render
-from fencepost.report.phrases import format_seconds
+from fencepost.output.report import RunInfo, operation_diagram, render
+from fencepost.results.entries import explanation
+from fencepost.results.entries.phrases import format_seconds
 from tests.fencepost.pages import Page
 from tests.fencepost.report import wording
 from tests.fencepost.report.renewing import explain_finding

@@ -8,8 +8,8 @@ from msgspec import structs
 
 import checker
 from checker import Options, Promises
-from fencepost.report import explanation as story
-from fencepost.report.history_view import HistoryView
+from fencepost.results.entries import explanation as story
+from fencepost.results.entries.history_view import HistoryView
 from tests.checker import script
 from tests.checker.compare import waiting_history_of
 from tests.fencepost.report.renewing import explain_finding

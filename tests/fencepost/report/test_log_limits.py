@@ -11,8 +11,8 @@ import checker
 from cluster.places.docker import log_follower
 from cluster.places.processes import log_limits
 from cluster.places.processes.node_log import NodeLog
-from fencepost.report import log_lines, node_logs, timed_log
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.entries import log_lines, node_logs, timed_log
 from tests.fencepost.report.logged_runs import logged
 from tests.fencepost.report.renewing import S, two_holders
 

@@ -13,13 +13,13 @@ import pytest
 import checker
 from cluster import places, redaction
 from cluster.errors import PlaceError
-from fencepost import report
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import example
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.storage import page
-from fencepost.report import bug_entry, node_logs
-from fencepost.results.violations import of_run
-from fencepost.run_folder import RunFolder
+from fencepost.output import report
+from fencepost.results.bugs.violations import of_run
+from fencepost.results.entries import bug_entry, node_logs
 from fencepost.runs import log_stamps
 from fencepost.runs.results import analysis, bug_report
 from tests.fencepost.report.logged_runs import logged

@@ -10,12 +10,13 @@ import pytest
 
 import checker
 from checker import Options
-from fencepost.locktest.results import bug_entries
-from fencepost.report import descriptions, explanation, picture, picture_svg, run_entries
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
-from fencepost.report.picture import Kind
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.output.report import picture_svg
+from fencepost.results.entries import descriptions, explanation, picture, run_entries
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
+from fencepost.results.entries.picture import Kind
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
 from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run

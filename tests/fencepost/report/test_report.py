@@ -11,10 +11,10 @@ from checker import History, Options, run_warnings
 from checker.history import Event
 from checker.operations import readable_operations
 from checker.timeline import Timeline
-from fencepost.report import RunInfo, render
-from fencepost.report.clocks import SAMPLES_MAX, offsets
-from fencepost.report.history_view import HistoryView
-from fencepost.report.plot_data import POINTS_MAX, faults, points, rates
+from fencepost.output.report import RunInfo, render
+from fencepost.output.report.clocks import SAMPLES_MAX, offsets
+from fencepost.output.report.plot_data import POINTS_MAX, faults, points, rates
+from fencepost.results.entries.history_view import HistoryView
 from tests.fencepost.pages import HOSTILE, Page
 from tests.fencepost.synthetic import FAULTS, MS, Script, chaos
 

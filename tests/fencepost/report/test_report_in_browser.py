@@ -6,8 +6,8 @@ import pytest
 
 import checker
 from checker.history import paused_collector
-from fencepost.report import RunInfo, moments, render
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.output.report import RunInfo, moments, render
 from tests.fencepost.pages import HOSTILE
 from tests.fencepost.report.logged_runs import logged
 from tests.fencepost.report.long_run import long_report

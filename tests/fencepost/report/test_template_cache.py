@@ -4,7 +4,7 @@ import sys
 
 import jinja2
 
-from fencepost.report.template_cache import TemplateCache
+from fencepost.output.report.template_cache import TemplateCache
 
 
 def page(template, folder):

@@ -5,8 +5,8 @@ import pytest
 import checker
 from checker.faults.unseen_syncs import CAVEAT, EVIDENCE
 from checker.severity import headline_of
-from fencepost.locktest.judging.attempt import headline
-from fencepost.report import explanation
+from fencepost.campaigns.locktest.judging.attempt import headline
+from fencepost.results.entries import explanation
 from tests.fencepost.report.renewing import explain_finding
 from tests.fencepost.synthetic import Script
 

@@ -6,9 +6,9 @@ python -m tests.fencepost.report.wording    writes it again
 from pathlib import Path
 
 import checker
-from fencepost.report import explanation, run_entries
-from fencepost.report.descriptions import Recorded
-from fencepost.report.history_view import HistoryView
+from fencepost.results.entries import explanation, run_entries
+from fencepost.results.entries.descriptions import Recorded
+from fencepost.results.entries.history_view import HistoryView
 from tests.checker import script
 from tests.fencepost.violations import two_holders
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.scenario import load
 
 FIRST = "id: first, client: 0, do: acquire, lease: 2s"

@@ -12,10 +12,10 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from cluster import redaction
-from fencepost import secret_files
-from fencepost.libraries import starter_files
-from fencepost.maintenance import doctor
-from fencepost.run_folder import RunFolder
+from fencepost.basics import secret_files
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.libraries import starter_files
+from fencepost.commands.maintenance import doctor
 from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.provenance.code_copy import CodeCopy
 from fencepost.scenario import program_adapter_file

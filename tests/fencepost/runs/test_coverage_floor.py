@@ -9,8 +9,8 @@ import pytest
 
 import checker
 from checker.run_warnings import skipped_faults
-from fencepost.fuzzing.simulated.coverage_gaps import Gaps, RunGaps
-from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.fuzzing.simulated.coverage_gaps import Gaps, RunGaps
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.results.of_run import caveats
 from fencepost.runs import runner
 from tests.fencepost.printed import unwrapped

@@ -7,7 +7,7 @@ import pytest
 import checker
 from checker.history import NEMESIS, Recorder
 from cluster.places.sim.loop import VirtualLoop
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import event_loop, phases
 from fencepost.runs.early_end import EarlyEnd
 from fencepost.runs.interrupts import Interrupts

@@ -9,13 +9,13 @@ from checker.claims import coverage, unexpected_exceptions
 from checker.history import Event, History
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Results, Verdict
-from fencepost import vocabulary
-from fencepost.report import bug_entry
+from fencepost.basics import vocabulary
+from fencepost.basics.run_folder import RunFolder
+from fencepost.gates.suites.summary import Summary
+from fencepost.results.entries import bug_entry
 from fencepost.results.gap import Kind
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results import summary
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites.summary import Summary
 from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome
 

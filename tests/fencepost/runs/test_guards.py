@@ -13,8 +13,8 @@ from rich.text import Text
 
 from checker.chance_counts import ONE_HOLDER, FaultCounts
 from checker.verdict import Verdict
-from fencepost import report
-from fencepost.console import verdicts
+from fencepost.output import report
+from fencepost.output.console import verdicts
 from fencepost.runs.results import analysis
 from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome, results

@@ -15,8 +15,8 @@ from cluster.libraries import adapter_metadata
 from cluster.places.processes import log_limits
 from cluster.places.processes.node_log import NodeLog
 from cluster.registry import UnknownNameError
-from fencepost.report import bug_entry
-from fencepost.results import same_bug, violations
+from fencepost.results.bugs import same_bug, violations
+from fencepost.results.entries import bug_entry
 from fencepost.runs.log_watch import MESSAGES_PER_PATTERN_MAX, LogWatch
 from fencepost.scenario import ScenarioError, load
 from tests.fencepost.typed import fencepost

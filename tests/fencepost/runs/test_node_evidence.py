@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from checker import Applied, Proposal, Verdict
-from fencepost.exits import UserError
-from fencepost.histories import check as checking
-from fencepost.histories import external_formats
+from fencepost.basics.exits import UserError
+from fencepost.gates.histories import check as checking
+from fencepost.gates.histories import external_formats
 from fencepost.runs.results import node_evidence
 from tests.fencepost.typed import fencepost
 

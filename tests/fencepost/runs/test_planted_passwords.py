@@ -14,7 +14,8 @@ import pytest
 import yaml
 
 from cluster import redaction
-from fencepost import atomic_files, masked_output, scenario, secret_files
+from fencepost import scenario
+from fencepost.basics import atomic_files, masked_output, secret_files
 from fencepost.runs.provenance import stored_secrets
 from fencepost.scenario import adapters
 from tests.fencepost import everyones_lock, typed

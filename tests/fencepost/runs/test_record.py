@@ -9,13 +9,13 @@ import pytest
 
 import checker
 from cluster.places.ownership_markers import Harness
-from fencepost.atomic_files import write_json
-from fencepost.histories import check as checking
-from fencepost.run_folder import RunFolder
+from fencepost.basics.atomic_files import write_json
+from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.terminal_escaping import indented
+from fencepost.gates.histories import check as checking
 from fencepost.runs.results import judging, record
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.scenario import adapters
-from fencepost.terminal_escaping import indented
 from tests.checker import script
 from tests.fencepost import everyones_lock, stored_verdicts
 from tests.fencepost.suites.made_up_runs import Story

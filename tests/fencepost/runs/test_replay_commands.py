@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.results import analysis
 from fencepost.runs.results.outcome import Outcome

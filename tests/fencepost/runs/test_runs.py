@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
 from fencepost.runs.results import node_evidence
 from fencepost.scenario import load
 from tests.fencepost.started import SHORT, finish, history_has, nodes_of, start

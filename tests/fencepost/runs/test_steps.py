@@ -8,7 +8,7 @@ import pytest
 
 from checker.history import Event
 from fencepost import scenario as scenarios
-from fencepost.fuzzing.simulated.simulated_run import SimulatedRun, simulate
+from fencepost.campaigns.fuzzing.simulated.simulated_run import SimulatedRun, simulate
 from fencepost.scenario import ScenarioError
 
 STORY = """

@@ -15,9 +15,9 @@ import pytest
 from checker.history import read_events
 from cluster.systems import base, contract_enforcement
 from cluster.systems.lockd import Lockd
+from fencepost.basics.exits import Finished
 from fencepost.commands.app import make_console
 from fencepost.commands.shrink import shrink
-from fencepost.exits import Finished
 from fencepost.runs import event_loop_stalls, runner, time_budgets
 from fencepost.runs.results.outcome import Outcome
 from tests.sampling import first_quick

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import load

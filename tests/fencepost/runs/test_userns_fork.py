@@ -10,7 +10,7 @@ PROGRAM = """
 import os, signal, threading
 from cluster.places.base import PlaceError
 from cluster.places.networks import privileges
-from fencepost.exits import UserError
+from fencepost.basics.exits import UserError
 from fencepost.runs import userns_fork
 
 def fail():

@@ -14,13 +14,12 @@ import psutil
 import pytest
 
 from fencepost import scenario as scenarios
-from fencepost import worker_pools
-from fencepost.exits import Exit, UserError
-from fencepost.locktest.clusters import worker
-from fencepost.remote.sessions import DaskWorkers
-from fencepost.workers import warm_process
+from fencepost.basics.exits import Exit, UserError
+from fencepost.campaigns.locktest.clusters import worker
+from fencepost.workers import warm_process, worker_pools
 from fencepost.workers.calls import Interrupter, LostError
 from fencepost.workers.local import LocalWorkers
+from fencepost.workers.remote.sessions import DaskWorkers
 from tests.fencepost import dask_cluster
 from tests.fencepost.started import SHORT, finish, nodes_of, start
 from tests.patience import PATIENCE_S, until

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from checker import Verdict
-from fencepost.report import bug_entry
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.results.entries import bug_entry
 from fencepost.runs import recording_proxies
 from fencepost.scenario import Scenario, ScenarioError, dump, load
 from tests.fencepost import printed

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from checker.chance_counts import ONE_HOLDER
-from fencepost.fuzzing.simulated.simulated_run import simulate
-from fencepost.libraries import fixture_scenario
+from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
+from fencepost.campaigns.libraries import fixture_scenario
+from fencepost.campaigns.shrinking.candidates import made_explicit
 from fencepost.scenario import ScenarioError, dump, keepers, load, override, shipped
 from fencepost.scenario.brief import dump_brief
-from fencepost.shrinking.candidates import made_explicit
 
 WORKLOAD = {"kind": "mutex", "clients": 3, "keys": 1, "rate": "9/s", "lease": "1s", "hold": "10ms"}
 KILL = {"fault": "kill", "target": "leader", "at": "1s", "for": "2s"}

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from fencepost.gates.suites.entry_runner import collect
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import Suite, SuiteEntry, is_suite, load
-from fencepost.suites.entry_runner import collect
 
 S = 1_000_000_000
 

@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from fencepost.histories import field_map
+from fencepost.gates.histories import field_map
 from fencepost.scenario import ScenarioError, load, suite_file
 from fencepost.scenario.syntax import yaml_parsing
 from fencepost.scenario.syntax.yaml_parsing import VALUES_MAX, LimitError, compose

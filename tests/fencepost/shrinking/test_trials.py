@@ -9,13 +9,13 @@ from unittest import mock
 import pytest
 
 from fencepost import scenario as scenarios
+from fencepost.basics.exits import Exit, Finished
+from fencepost.campaigns.fuzzing.simulated.simulated_run import SimulatedRun, simulate
+from fencepost.campaigns.shrinking.real_nodes import SAMPLE, Trials, rate_at_least, repeats_for
+from fencepost.campaigns.shrinking.shrink import NothingToShrinkError, Shrinker
 from fencepost.commands import shrink as shrink_command
-from fencepost.exits import Exit, Finished
-from fencepost.fuzzing.simulated.simulated_run import SimulatedRun, simulate
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
-from fencepost.shrinking.real_nodes import SAMPLE, Trials, rate_at_least, repeats_for
-from fencepost.shrinking.shrink import NothingToShrinkError, Shrinker
 from tests.fencepost.started import finish, start
 from tests.patience import PATIENCE_S
 from tests.sampling import first_quick

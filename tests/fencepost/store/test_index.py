@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from fencepost.store import index
-from fencepost.store.index import Run
+from fencepost.runs.store import index
+from fencepost.runs.store.index import Run
 
 FIRST, SECOND = "2026-01-02T03-04-05Z", "2026-01-02T03-04-06Z"
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from fencepost.locktest.running.kept_data import discard_server_data
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.running.kept_data import discard_server_data
 from fencepost.results.lock_test import Failure, LockTestResult
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results import node_evidence
 from fencepost.scenario import read
 from tests.fencepost.typed import fencepost

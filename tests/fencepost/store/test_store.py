@@ -14,15 +14,15 @@ from unittest import mock
 import pytest
 from rich.console import Console
 
-from fencepost.atomic_files import is_unwritable, write_text
-from fencepost.exits import Exit, UserError
-from fencepost.locktest.running import case_directories
-from fencepost.run_folder import RunFolder
+from fencepost.basics.atomic_files import is_unwritable, write_text
+from fencepost.basics.exits import Exit, UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.running import case_directories
 from fencepost.runs import runner
 from fencepost.runs.provenance.versions import versions
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.store import layout
 from fencepost.scenario import Scenario
-from fencepost.store import layout
 from tests.fencepost.outcomes import results, scenario
 
 #: A file that can be opened and not written, as on a full disk.

@@ -6,14 +6,14 @@ from pathlib import Path
 import msgspec
 
 import checker
-from fencepost.atomic_files import write_json
+from fencepost.basics.atomic_files import write_json
+from fencepost.basics.run_folder import RunFolder
 from fencepost.findings.accepted import Accepted
+from fencepost.gates.suites.findings_update import conclude
 from fencepost.results.lock_test import LockTestResult
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.store import layout
-from fencepost.suites.findings_update import conclude
+from fencepost.runs.store import layout
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import written
 

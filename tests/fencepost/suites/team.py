@@ -13,12 +13,12 @@ from types import SimpleNamespace
 from unittest import mock
 
 from cluster.mutants import MUTANTS, Mutant
-from fencepost.atomic_files import document
+from fencepost.basics.atomic_files import document
+from fencepost.campaigns.replays import decision
 from fencepost.findings import storage
-from fencepost.replays import decision
 from fencepost.runs import runner
+from fencepost.runs.store import layout
 from fencepost.scenario import dump
-from fencepost.store import layout
 from tests.fencepost.typed import fencepost
 
 LATE_EXPIRY, ANY_TOKEN = "short-lease-behind-long", "release-ignores-token"

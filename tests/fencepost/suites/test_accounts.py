@@ -6,8 +6,8 @@ from dataclasses import asdict, replace
 
 import pytest
 
+from fencepost.campaigns.replays import workers as replay_workers
 from fencepost.findings import storage
-from fencepost.replays import workers as replay_workers
 from fencepost.runs import runner
 from tests.fencepost.suites.team import QUEUE, UNFAIR, Killed, Runs, Team
 from tests.fencepost.typed import fencepost

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from cluster.code_identity import Subject
-from fencepost.results.bug_marks import Basis, Mark
-from fencepost.results.failure import Trigger
+from fencepost.results.bugs.bug_marks import Basis, Mark
+from fencepost.results.bugs.failure import Trigger
 from fencepost.results.lock_test import CaseResult, Failure, LockTestResult, State
 from fencepost.results.search_figures import SearchFigures
 from tests.fencepost.typed import fencepost

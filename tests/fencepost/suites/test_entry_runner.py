@@ -11,17 +11,17 @@ from junitparser import Error, Failure, JUnitXml, Skipped
 from rich.console import Console
 
 from checker.verdict import Verdict
-from fencepost.exits import Exit, UserError, worst
+from fencepost.basics.exits import Exit, UserError, worst
+from fencepost.gates.suites import entry_runner as suite
+from fencepost.gates.suites import page, runner, sanity_checks
+from fencepost.gates.suites.journal import Journal
+from fencepost.gates.suites.planning import Job, Plan
 from fencepost.output import junit
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.syntax.yaml_document import Problem
-from fencepost.suites import entry_runner as suite
-from fencepost.suites import page, runner, sanity_checks
-from fencepost.suites.journal import Journal
-from fencepost.suites.planning import Job, Plan
 from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome, results
 from tests.fencepost.typed import fencepost

@@ -7,13 +7,13 @@ from unittest import mock
 import pytest
 from rich.console import Console
 
-from fencepost import run_or_test
-from fencepost.exits import Exit, UserError
-from fencepost.replays import Result
-from fencepost.report.bug_entry import BugEntry
+from fencepost.basics.exits import Exit, UserError
+from fencepost.campaigns import run_or_test
+from fencepost.campaigns.replays import Result
+from fencepost.gates.suites.finding_replays import FindingReplays, passed
+from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.scenario import read
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.suites.finding_replays import FindingReplays, passed
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
 

@@ -11,9 +11,9 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
-from fencepost.replays import decision, driver
-from fencepost.suites import finding_replays
-from fencepost.suites.journal import Journal
+from fencepost.campaigns.replays import decision, driver
+from fencepost.gates.suites import finding_replays
+from fencepost.gates.suites.journal import Journal
 from tests.fencepost.suites.team import (
     ANY_TOKEN,
     LATE_EXPIRY,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from fencepost.lockd_tools.kill_matrix import Row, weights
+from fencepost.campaigns.lockd_tools.kill_matrix import Row, weights
 from fencepost.scenario import suite_file
 
 ROOT = Path(__file__).parents[3]

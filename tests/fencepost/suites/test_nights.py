@@ -6,12 +6,12 @@ import json
 
 import pytest
 
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
 from fencepost.findings import storage
 from fencepost.findings.finding import State
+from fencepost.gates.suites import early_filing
+from fencepost.runs.store import index
 from fencepost.scenario import read
-from fencepost.store import index
-from fencepost.suites import early_filing
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 

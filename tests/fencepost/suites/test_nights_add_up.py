@@ -8,26 +8,26 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from fencepost import run_or_test
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning.agenda import Agenda
-from fencepost.locktest.planning.explorer import Explorer
-from fencepost.locktest.planning.state import LockTestState
+from fencepost.campaigns import run_or_test
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning.agenda import Agenda
+from fencepost.campaigns.locktest.planning.explorer import Explorer
+from fencepost.campaigns.locktest.planning.state import LockTestState
+from fencepost.gates.suites import case_ledger, entry_tests, runner
+from fencepost.gates.suites.case_ledger import CaseLedger
+from fencepost.gates.suites.journal import Journal
+from fencepost.gates.suites.planning import Plan
+from fencepost.gates.suites.summary import Summary
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from fencepost.results.of_test import merged
 from fencepost.results.search_figures import SearchFigures
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.store import layout
 from fencepost.scenario import suite_file
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
 from fencepost.scenario.reader import for_test
-from fencepost.store import layout
-from fencepost.suites import case_ledger, entry_tests, runner
-from fencepost.suites.case_ledger import CaseLedger
-from fencepost.suites.journal import Journal
-from fencepost.suites.planning import Plan
-from fencepost.suites.summary import Summary
 from tests.fencepost import printed
 from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.typed import fencepost

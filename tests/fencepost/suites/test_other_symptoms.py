@@ -6,15 +6,15 @@ from unittest import mock
 import pytest
 from rich.console import Console
 
-from fencepost import run_or_test
-from fencepost.exits import Exit
-from fencepost.replays import Replay, Shown, Trial
-from fencepost.report.bug_entry import BugEntry
-from fencepost.run_folder import RunFolder
+from fencepost.basics.exits import Exit
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns import run_or_test
+from fencepost.campaigns.replays import Replay, Shown, Trial
+from fencepost.gates.suites.finding_replays import FindingReplays
+from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.stored_results import results_of
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.stored_results import results_of
-from fencepost.suites.finding_replays import FindingReplays
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import ASKED, Story, night
 

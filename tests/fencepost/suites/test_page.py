@@ -9,7 +9,7 @@ from urllib.parse import unquote, urlparse
 import pytest
 
 from fencepost.findings import storage
-from fencepost.suites import page
+from fencepost.gates.suites import page
 from tests.fencepost.pages import HOSTILE, Page
 from tests.fencepost.suites.made_up_runs import Story, night
 from tests.fencepost.typed import TINY, fencepost

@@ -7,11 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from fencepost.job_dispatch import Dispatcher
+from fencepost.gates.suites.planning import Job, Plan
 from fencepost.scenario import suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.suites.planning import Job, Plan
+from fencepost.workers.job_dispatch import Dispatcher
 
 
 @pytest.fixture

@@ -10,14 +10,14 @@ import msgspec
 import pytest
 from junitparser import JUnitXml
 
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
 from fencepost.commands import fail_on
-from fencepost.exits import UserError
+from fencepost.gates.suites import findings_update
+from fencepost.gates.suites.reports import Reports
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import findings_update
-from fencepost.suites.reports import Reports
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
 from tests.fencepost.typed import fencepost

@@ -2,8 +2,8 @@
 
 import pytest
 
+from fencepost.gates.suites.entry_runner import collect
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
-from fencepost.suites.entry_runner import collect
 from tests.fencepost.suites.calm import LOAD
 
 

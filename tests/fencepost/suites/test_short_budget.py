@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from fencepost.locktest.planning import time_needed
+from fencepost.campaigns.locktest.planning import time_needed
+from fencepost.gates.suites.planning import Plan
+from fencepost.gates.suites.short_budget import ShortBudget
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.suites.planning import Plan
-from fencepost.suites.short_budget import ShortBudget
 from tests.fencepost.audit.calm_scenario import CALM
 from tests.fencepost.locktest.planning.started_progress import started
 

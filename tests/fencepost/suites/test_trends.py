@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from fencepost.maintenance import retention
-from fencepost.store.index import Run
-from fencepost.suites import comparison
-from fencepost.suites.comparison import Change, Rate, Row
+from fencepost.commands.maintenance import retention
+from fencepost.gates.suites import comparison
+from fencepost.gates.suites.comparison import Change, Rate, Row
+from fencepost.runs.store.index import Run
 
 NOW = datetime(2026, 12, 20, tzinfo=UTC)
 

@@ -13,20 +13,21 @@ from unittest import mock
 import pytest
 
 from cluster.places.ownership_markers import Harness
-from fencepost import atomic_files, run_or_test
-from fencepost.exits import UserError
+from fencepost.basics import atomic_files
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns import run_or_test
+from fencepost.campaigns.locktest.bug_stories import BugStories
+from fencepost.campaigns.locktest.periods.searcher import Searcher
+from fencepost.campaigns.locktest.results import summary as test_summary
+from fencepost.campaigns.replays.reduction import failed_drafts
 from fencepost.findings import storage
 from fencepost.findings.sightings import Sighting
-from fencepost.locktest.bug_stories import BugStories
-from fencepost.locktest.periods.searcher import Searcher
-from fencepost.locktest.results import summary as test_summary
-from fencepost.replays.reduction import failed_drafts
-from fencepost.run_folder import RunFolder
+from fencepost.gates.suites.early_filing import EarlyFiling
+from fencepost.gates.suites.findings_update import conclude
+from fencepost.gates.suites.journal import Journal
 from fencepost.runs.results import source_line_rerun
-from fencepost.store import disk_space, layout
-from fencepost.suites.early_filing import EarlyFiling
-from fencepost.suites.findings_update import conclude
-from fencepost.suites.journal import Journal
+from fencepost.runs.store import disk_space, layout
 from tests.compatibility.commands import unpack
 from tests.fencepost.findings.filed_failures import failure, replayed  # noqa: F401
 from tests.fencepost.locktest.periods import model_defects as models

@@ -7,16 +7,16 @@ import pytest
 
 from checker import Verdict
 from fencepost import api
-from fencepost.audit.assessment import Assessment, AuditedRun
-from fencepost.audit.fault_table import FaultTable
-from fencepost.audit.scope import Scope
+from fencepost.basics.run_folder import RunFolder
+from fencepost.gates.audit.assessment import Assessment, AuditedRun
+from fencepost.gates.audit.fault_table import FaultTable
+from fencepost.gates.audit.scope import Scope
+from fencepost.gates.suites.summary import Summary
 from fencepost.results.lock_test import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.results.of_test import merged
 from fencepost.results.search_figures import SearchFigures
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites.summary import Summary
 
 CLAIM = "mutual-exclusion"
 PASSED = CaseResult("acquire", "no fault", "", State.HELD, guarantees={CLAIM: State.HELD})

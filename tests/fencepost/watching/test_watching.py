@@ -461,5 +461,6 @@ def test_a_program_loads_no_more_than_it_needs(tmp_path: Path) -> None:
     ours = {
         name for name in loaded if name.split(".")[0] in ("fencepost", "checker", "cluster", "nemesis", "workloads")
     }
-    assert all(name.startswith("fencepost.watching") for name in ours - {"fencepost"})
+    always = {"fencepost", "fencepost.basics", "fencepost.basics.moved_modules"}
+    assert all(name.startswith("fencepost.watching") for name in ours - always)
     assert not loaded & {"yaml", "msgspec", "numpy", "typer", "asyncio", "logging"}

@@ -5,7 +5,7 @@ import re
 import pytest
 from starlette.requests import Request
 
-from fencepost.web.app import Pages
+from fencepost.gates.web.app import Pages
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 from tests.fencepost.web.stored_runs import add

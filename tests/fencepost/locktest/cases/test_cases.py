@@ -5,8 +5,8 @@ from itertools import product
 
 import pytest
 
-from fencepost.libraries import starter_files
-from fencepost.locktest.cases import (
+from fencepost.campaigns.libraries import starter_files
+from fencepost.campaigns.locktest.cases import (
     baseline_cases,
     combined_cases,
     late_cases,
@@ -14,11 +14,11 @@ from fencepost.locktest.cases import (
     standard_cases,
     traced_cases,
 )
-from fencepost.locktest.cases.baseline_requests import Request
-from fencepost.locktest.clusters.cases import cluster_of
-from fencepost.locktest.judging import result_aggregation
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.sequences import named_cases
+from fencepost.campaigns.locktest.cases.baseline_requests import Request
+from fencepost.campaigns.locktest.clusters.cases import cluster_of
+from fencepost.campaigns.locktest.judging import result_aggregation
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.sequences import named_cases
 from fencepost.scenario import ScenarioError, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

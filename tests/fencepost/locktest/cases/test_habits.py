@@ -7,9 +7,9 @@ import pytest
 import checker
 from checker import Options, Promises
 from checker.history import History
-from fencepost.locktest.cases import requirements, server_cases
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.sequences import actions, scripts
+from fencepost.campaigns.locktest.cases import requirements, server_cases
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.sequences import actions, scripts
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script

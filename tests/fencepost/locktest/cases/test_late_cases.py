@@ -5,11 +5,11 @@ from itertools import pairwise
 
 import pytest
 
-from fencepost.exits import UserError
-from fencepost.libraries import starter_stories
-from fencepost.libraries.adapter_checks import first_lease_s
-from fencepost.locktest.cases import late_cases, standard_cases
-from fencepost.locktest.lock_under_test import subject_of
+from fencepost.basics.exits import UserError
+from fencepost.campaigns.libraries import starter_stories
+from fencepost.campaigns.libraries.adapter_checks import first_lease_s
+from fencepost.campaigns.locktest.cases import late_cases, standard_cases
+from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.scenario import ScenarioError, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

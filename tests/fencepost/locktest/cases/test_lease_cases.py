@@ -6,9 +6,9 @@ import pytest
 
 import checker
 from checker.history import History
-from fencepost.locktest.cases import lease_cases, requirements
-from fencepost.locktest.cases.baseline_cases import OWN
-from fencepost.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.cases import lease_cases, requirements
+from fencepost.campaigns.locktest.cases.baseline_cases import OWN
+from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script

@@ -10,13 +10,19 @@ import pytest
 import checker
 from checker import Options, Promises
 from checker.history import History
-from fencepost.locktest.cases import baseline_cases, combined_cases, requirements, standard_cases, traced_cases
-from fencepost.locktest.cases.baseline_requests import Request
-from fencepost.locktest.cases.case_scenario import KEY, VICTIM, WITNESS
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning import scheduler
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.sequences import named_cases
+from fencepost.campaigns.locktest.cases import (
+    baseline_cases,
+    combined_cases,
+    requirements,
+    standard_cases,
+    traced_cases,
+)
+from fencepost.campaigns.locktest.cases.baseline_requests import Request
+from fencepost.campaigns.locktest.cases.case_scenario import KEY, VICTIM, WITNESS
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning import scheduler
+from fencepost.campaigns.locktest.planning.state import LockTestState
+from fencepost.campaigns.locktest.sequences import named_cases
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations

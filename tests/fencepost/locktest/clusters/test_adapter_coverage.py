@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 from checker.bounds import LONG_NS
-from fencepost.locktest.cases import node_cases, standard_cases
-from fencepost.locktest.clusters import faults
-from fencepost.locktest.clusters.cases import Plan, Planned
-from fencepost.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.cases import node_cases, standard_cases
+from fencepost.campaigns.locktest.clusters import faults
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned
+from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations

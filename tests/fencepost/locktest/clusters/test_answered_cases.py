@@ -9,9 +9,9 @@ import pytest
 
 from checker.error_reasons import Reason
 from checker.operations import OPEN
-from fencepost.locktest.clusters import deposed_leaders, failing_links, keep_alives, restarts
-from fencepost.locktest.clusters.cases import Plan, Planned
-from fencepost.locktest.lock_under_test import subject_of, with_nodes
+from fencepost.campaigns.locktest.clusters import deposed_leaders, failing_links, keep_alives, restarts
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned
+from fencepost.campaigns.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

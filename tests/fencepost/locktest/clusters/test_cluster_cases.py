@@ -8,12 +8,12 @@ import pytest
 
 from checker import Promises
 from checker.faults.exemptions import RENEWED_WITH_LEFT
-from fencepost.locktest.cases import combined_cases
-from fencepost.locktest.clusters import faults, lock_states
-from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
-from fencepost.locktest.clusters.pace import Pace
-from fencepost.locktest.clusters.rounds import Placement
-from fencepost.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.cases import combined_cases
+from fencepost.campaigns.locktest.clusters import faults, lock_states
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned, cluster_of
+from fencepost.campaigns.locktest.clusters.pace import Pace
+from fencepost.campaigns.locktest.clusters.rounds import Placement
+from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

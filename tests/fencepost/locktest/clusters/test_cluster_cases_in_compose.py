@@ -11,10 +11,10 @@ import pytest
 import yaml
 
 from bench import clusters as black_box
-from fencepost.locktest.clusters import faults, lock_states
-from fencepost.locktest.clusters.cases import Plan, Planned
-from fencepost.locktest.clusters.rounds import Placement
-from fencepost.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.clusters import faults, lock_states
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned
+from fencepost.campaigns.locktest.clusters.rounds import Placement
+from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.scenario import dump
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

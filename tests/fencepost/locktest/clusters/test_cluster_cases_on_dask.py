@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.places.networks import privileges
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
 from tests.compatibility.commands import unpack
 from tests.fencepost import dask_cluster
 from tests.fencepost.started import finish, start

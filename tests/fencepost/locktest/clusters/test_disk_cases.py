@@ -15,13 +15,13 @@ from cluster.errors import PlaceError
 from cluster.places import fuse_mount
 from cluster.places.networks import privileges
 from fencepost import scenario
-from fencepost.locktest.clusters import disk_faults, lock_states, worker
-from fencepost.locktest.clusters.cases import Plan, Planned
-from fencepost.locktest.clusters.power_rounds import PowerRound
-from fencepost.locktest.judging import confirmation
-from fencepost.locktest.lock_under_test import subject_of, with_nodes
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.clusters import disk_faults, lock_states, worker
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned
+from fencepost.campaigns.locktest.clusters.power_rounds import PowerRound
+from fencepost.campaigns.locktest.judging import confirmation
+from fencepost.campaigns.locktest.lock_under_test import subject_of, with_nodes
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.scenario import writer
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
@@ -75,7 +75,7 @@ def run(tmp_path, monkeypatch):
 
     run.totals = []
     monkeypatch.setattr(worker, "started", started)
-    monkeypatch.setattr("fencepost.locktest.clusters.cases.systems.names", lambda: ())
+    monkeypatch.setattr("fencepost.campaigns.locktest.clusters.cases.systems.names", lambda: ())
     monkeypatch.setattr(Plan, "_requirements", lambda *_: ())
     monkeypatch.setattr(PowerRound, "requirements", lambda *_: ())
     return run

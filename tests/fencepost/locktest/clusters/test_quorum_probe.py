@@ -8,13 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from fencepost.locktest.clusters import quorum_probe, worker
-from fencepost.locktest.clusters.cases import Plan
-from fencepost.locktest.clusters.faults import aim_at
-from fencepost.locktest.judging import confirmation
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.clusters import quorum_probe, worker
+from fencepost.campaigns.locktest.clusters.cases import Plan
+from fencepost.campaigns.locktest.clusters.faults import aim_at
+from fencepost.campaigns.locktest.judging import confirmation
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

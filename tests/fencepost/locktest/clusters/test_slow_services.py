@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
+from fencepost.campaigns.locktest.clusters import lock_states
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned, cluster_of
+from fencepost.campaigns.locktest.clusters.faults import KILLED
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.clusters import lock_states
-from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
-from fencepost.locktest.clusters.faults import KILLED
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.fencepost.locktest.replay import replayed

@@ -17,16 +17,16 @@ import pytest
 
 from checker.history import History
 from cluster.wire.log import WireLog
-from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.baseline_cases import ACQUIRE
-from fencepost.locktest.clusters import worker
-from fencepost.locktest.clusters.cases import Plan
-from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.judging.run_log import RunLog
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.cases import requirements
+from fencepost.campaigns.locktest.cases.baseline_cases import ACQUIRE
+from fencepost.campaigns.locktest.clusters import worker
+from fencepost.campaigns.locktest.clusters.cases import Plan
+from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.judging.run_log import RunLog
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec

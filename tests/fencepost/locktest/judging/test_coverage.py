@@ -9,11 +9,11 @@ import pytest
 
 from cluster import redaction
 from cluster.libraries.runtime import line_coverage, line_trace
-from fencepost.locktest.judging import lock_coverage
-from fencepost.locktest.results import html_report, summary
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging import lock_coverage
+from fencepost.campaigns.locktest.results import html_report, summary
 from fencepost.output import markdown
 from fencepost.results.lock_test import LockTestResult
-from fencepost.run_folder import RunFolder
 from tests.fencepost import printed
 
 LOCK = '''

@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.results.bug import Bug
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.signature import Signature
 from fencepost.results.lock_test import LockTestResult
-from fencepost.results.signature import Signature
 from tests.fencepost.locktest.scripted_lock import TWO_HOLDERS, result_of
 
 

@@ -17,19 +17,19 @@ import pytest
 from checker import Promises
 from checker.severity import is_safety
 from cluster.systems.base import Outcome
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.libraries.adapter_checks import CheckResult, CheckStatus, _claim_of_refusal
+from fencepost.campaigns.locktest.cases.baseline_cases import ACQUIRE
+from fencepost.campaigns.locktest.clusters import lock_states, worker
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned, cluster_of
+from fencepost.campaigns.locktest.clusters.faults import KILLED
+from fencepost.campaigns.locktest.clusters.rounds import Placement
+from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.findings.accepted import Accepted
-from fencepost.libraries.adapter_checks import CheckResult, CheckStatus, _claim_of_refusal
-from fencepost.locktest.cases.baseline_cases import ACQUIRE
-from fencepost.locktest.clusters import lock_states, worker
-from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
-from fencepost.locktest.clusters.faults import KILLED
-from fencepost.locktest.clusters.rounds import Placement
-from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning.state import LockTestState
 from fencepost.results.of_test import judged, merged
-from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.fencepost.locktest import scripted_lock

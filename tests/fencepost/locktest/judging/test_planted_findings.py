@@ -13,10 +13,10 @@ import pytest
 
 from checker import Finding, Verdict
 from checker.claims.catalog import EXCLUSION
+from fencepost.campaigns.locktest.judging import result_aggregation
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.sequences import actions
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.judging import result_aggregation
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.sequences import actions
 from fencepost.results.lock_test import State
 from fencepost.results.of_test import judged, merged
 from tests.fencepost.locktest import replay

@@ -13,9 +13,9 @@ from unittest import mock
 import pytest
 
 from checker.promises import EVERYTHING
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.findings.accepted import Accepted, covers
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.planning.state import LockTestState
 from fencepost.runs.results import judging
 from tests.fencepost.locktest import accounts, replay
 from tests.fencepost.locktest.judging.planted_calls import (

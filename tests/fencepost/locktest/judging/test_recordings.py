@@ -8,11 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from checker.faults.client_contact import SERVER_OUT
-from fencepost.audit import verification
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.gates.audit import verification
 from fencepost.results.lock_test import State
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from tests.fencepost.locktest.replay import CLUSTER_FAULTS, StaleRecordingError, load, replayed
 from tests.sampling import first_quick

@@ -5,10 +5,10 @@ from unittest import mock
 
 import pytest
 
-from fencepost.audit import verification
-from fencepost.locktest.judging.attempt import Attempt
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.gates.audit import verification
 from fencepost.results.lock_test import read_test
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from fencepost.locktest.cases.case_scenario import (
+from fencepost.campaigns.locktest.cases.case_scenario import (
     NO_WAIVER,
     STUCK,
     VICTIM,
@@ -13,9 +13,9 @@ from fencepost.locktest.cases.case_scenario import (
     Script,
     Suspect,
 )
-from fencepost.locktest.cases.client_fault_cases import CLIENT_CLOCKS
-from fencepost.locktest.cases.usage_cases import USAGE_WAIVERS
-from fencepost.locktest.judging import root_causes
+from fencepost.campaigns.locktest.cases.client_fault_cases import CLIENT_CLOCKS
+from fencepost.campaigns.locktest.cases.usage_cases import USAGE_WAIVERS
+from fencepost.campaigns.locktest.judging import root_causes
 from fencepost.results.lock_test import State
 from nemesis.kinds import DROP_REQUEST
 from tests.fencepost.locktest.scripted_lock import FINE, LATE_RELEASE, SLOW, TWO_HOLDERS, attempt, subject

@@ -11,11 +11,11 @@ import pytest
 import checker
 from checker.events import HistoryWriter
 from cluster.libraries.message_formats import JsonProtocol
-from fencepost.audit import verification
-from fencepost.locktest.cases import requirements
-from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.cases import requirements
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.gates.audit import verification
 from fencepost.results.lock_test import read_test
-from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.findings.recorded_nights import runs_of

@@ -3,7 +3,7 @@
 import itertools
 from unittest import mock
 
-from fencepost.locktest.periods import reduction
+from fencepost.campaigns.locktest.periods import reduction
 from tests.fencepost import typed
 from tests.fencepost.fuzzing import constructed_search
 from tests.fencepost.locktest.periods.model_cluster import Model, workers

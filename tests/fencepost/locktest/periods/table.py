@@ -26,16 +26,16 @@ from unittest import mock
 
 import msgspec
 
-from fencepost.atomic_files import document
-from fencepost.locktest import campaign, runner
-from fencepost.locktest.bug_stories import BugStories
-from fencepost.locktest.clusters import worker
-from fencepost.locktest.clusters.cases import Plan
-from fencepost.locktest.planning.agenda import Agenda
-from fencepost.locktest.running import case_directories, case_executor
-from fencepost.locktest.running.case_executor import Executor
+from fencepost.basics.atomic_files import document
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest import campaign, runner
+from fencepost.campaigns.locktest.bug_stories import BugStories
+from fencepost.campaigns.locktest.clusters import worker
+from fencepost.campaigns.locktest.clusters.cases import Plan
+from fencepost.campaigns.locktest.planning.agenda import Agenda
+from fencepost.campaigns.locktest.running import case_directories, case_executor
+from fencepost.campaigns.locktest.running.case_executor import Executor
 from fencepost.results.lock_test import FILE, State, read_test
-from fencepost.run_folder import RunFolder
 from fencepost.runs import phases, userns_fork
 from fencepost.scenario.lock_test import LockTestSpec
 from tests.fencepost.locktest import replay
@@ -54,7 +54,7 @@ NO_FAULT, FAULTS, DEMAND = "no fault", "faults", "demand"
 #: The command line, with a search that deletes no period.
 _KEEPING = """
 from fencepost import cli
-from fencepost.locktest.periods import search_log
+from fencepost.campaigns.locktest.periods import search_log
 search_log._delete = lambda attempt: None
 cli.main()
 """

@@ -7,8 +7,8 @@ import pytest
 
 from checker.history import History
 from checker.timeline import Timeline
-from fencepost.locktest.periods.absences import Absences
-from fencepost.locktest.periods.situation_counts import SituationCounts
+from fencepost.campaigns.locktest.periods.absences import Absences
+from fencepost.campaigns.locktest.periods.situation_counts import SituationCounts
 from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses
 from tests.checker import script
 from tests.fencepost.locktest.stories import nemesis

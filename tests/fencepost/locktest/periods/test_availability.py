@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from checker.history import NEMESIS
 from cluster.systems.base import Outcome
+from fencepost.gates.suites import entry_tests
 from fencepost.results.lock_test import EXPIRY, FULL_CRASH, read_test
-from fencepost.suites import entry_tests
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 from tests.fencepost import typed

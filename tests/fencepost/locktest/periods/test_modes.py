@@ -7,8 +7,8 @@ import pytest
 
 from checker.history import History
 from checker.timeline import Timeline
-from fencepost.locktest.periods import modes
-from fencepost.locktest.periods.bounds import MEASURED_AFTER, Measurements
+from fencepost.campaigns.locktest.periods import modes
+from fencepost.campaigns.locktest.periods.bounds import MEASURED_AFTER, Measurements
 from nemesis.walk.moves import MOVES
 from tests.checker import script
 from tests.fencepost.locktest.stories import nemesis

@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from fencepost.locktest.clusters import quorum_probe
+from fencepost.campaigns.locktest.clusters import quorum_probe
 from tests.fencepost.locktest.periods.model_cluster import NODES, Model
 from tests.fencepost.locktest.periods.model_defects import run
 from tests.fencepost.locktest.periods.scripted_search import adapter

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from cluster.errors import PlaceError
-from fencepost.locktest import seeded_runs
-from fencepost.locktest.periods import search_log
-from fencepost.run_folder import RunFolder
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest import seeded_runs
+from fencepost.campaigns.locktest.periods import search_log
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import read
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec

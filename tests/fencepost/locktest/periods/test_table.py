@@ -14,10 +14,10 @@ from unittest import mock
 import msgspec
 import pytest
 
-from fencepost.locktest.cases.baseline_cases import NO_FAULT
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.cases.baseline_cases import NO_FAULT
+from fencepost.gates.suites.finding_replays import FindingReplays
 from fencepost.results.lock_test import FILE, State, read_test
-from fencepost.run_folder import RunFolder
-from fencepost.suites.finding_replays import FindingReplays
 from tests.checker import script
 from tests.fencepost import typed
 from tests.fencepost.diagnosis import checked_entries

@@ -3,8 +3,8 @@
 import math
 from types import SimpleNamespace
 
-from fencepost.locktest.planning.progress import CaseProgress
-from fencepost.locktest.planning.state import LockTestState
+from fencepost.campaigns.locktest.planning.progress import CaseProgress
+from fencepost.campaigns.locktest.planning.state import LockTestState
 
 
 def started():

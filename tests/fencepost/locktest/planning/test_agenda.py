@@ -9,11 +9,11 @@ from types import SimpleNamespace
 import pytest
 from rich.console import Console
 
-from fencepost.exits import Exit
-from fencepost.locktest import campaign, runner
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.planning import request_plan
-from fencepost.run_folder import RunFolder
+from fencepost.basics.exits import Exit
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest import campaign, runner
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.planning import request_plan
 from tests.fencepost.locktest.scripted_lock import SLOW, TWO_HOLDERS, Executor, FixedLoad, subject
 
 

@@ -21,17 +21,17 @@ from checker.history import History
 from checker.promises import EVERYTHING
 from cluster.errors import PlaceError
 from cluster.places.base import SHAPING
-from fencepost.locktest.cases.baseline_cases import ACQUIRE
-from fencepost.locktest.cases.requirements import Evidence
-from fencepost.locktest.clusters import disk_faults, faults, restarts, worker
-from fencepost.locktest.clusters.cases import Plan, Planned
-from fencepost.locktest.judging import confirmation
-from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.lock_under_test import subject_of, with_nodes
-from fencepost.locktest.planning import cluster_plan
-from fencepost.locktest.planning.state import LockTestState
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.cases.baseline_cases import ACQUIRE
+from fencepost.campaigns.locktest.cases.requirements import Evidence
+from fencepost.campaigns.locktest.clusters import disk_faults, faults, restarts, worker
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned
+from fencepost.campaigns.locktest.judging import confirmation
+from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.lock_under_test import subject_of, with_nodes
+from fencepost.campaigns.locktest.planning import cluster_plan
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.results.lock_test import State
-from fencepost.run_folder import RunFolder
 from fencepost.scenario import fault_plan
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

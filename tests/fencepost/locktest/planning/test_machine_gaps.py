@@ -6,13 +6,13 @@ import cluster.places.local  # noqa: F401  (it reads its capabilities when it is
 from cluster.places import fuse_mount
 from cluster.places.networks import privileges
 from cluster.places.processes import faketime, vdso_clock
-from fencepost.locktest.cases.server_cases import CLOCK_JUMP
-from fencepost.locktest.clusters import disk_faults
-from fencepost.locktest.clusters.cases import Plan, cluster_of
-from fencepost.locktest.clusters.disk_faults import POWER_FAILURE
-from fencepost.locktest.judging.omissions import Omissions
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning import machine_gaps
+from fencepost.campaigns.locktest.cases.server_cases import CLOCK_JUMP
+from fencepost.campaigns.locktest.clusters import disk_faults
+from fencepost.campaigns.locktest.clusters.cases import Plan, cluster_of
+from fencepost.campaigns.locktest.clusters.disk_faults import POWER_FAILURE
+from fencepost.campaigns.locktest.judging.omissions import Omissions
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning import machine_gaps
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from fencepost.exits import Exit
+from fencepost.basics.exits import Exit
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.judging.run_log import RunLog
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.planning.next_cases import RERUNS_MAX, Job, next_cases
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.findings.accepted import Accepted
-from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.judging.run_log import RunLog
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.planning.next_cases import RERUNS_MAX, Job, next_cases
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.run_folder import RunFolder
 from tests.fencepost.locktest.scripted_lock import (
     FINE,
     SLOW,

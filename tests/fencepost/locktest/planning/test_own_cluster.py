@@ -16,17 +16,17 @@ import pytest
 import yaml
 
 from cluster import places
-from fencepost.exits import Exit
-from fencepost.locktest.clusters import faults, lock_states, pool, rounds, worker
-from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
-from fencepost.locktest.clusters.pace import Failover, Pace
-from fencepost.locktest.judging.run_log import RunLog
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning import agenda, cluster_plan, forecast
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.running import case_executor
-from fencepost.run_folder import RunFolder
+from fencepost.basics.exits import Exit
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.clusters import faults, lock_states, pool, rounds, worker
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned, cluster_of
+from fencepost.campaigns.locktest.clusters.pace import Failover, Pace
+from fencepost.campaigns.locktest.judging.run_log import RunLog
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning import agenda, cluster_plan, forecast
+from fencepost.campaigns.locktest.planning.state import LockTestState
+from fencepost.campaigns.locktest.running import case_executor
 from fencepost.scenario import fixed_addresses, override
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test, read
@@ -124,7 +124,7 @@ def tested(lock, tmp_path, monkeypatch):
     """Return a function that runs the test with room for `jobs` cases, and returns its `World` and exit code."""
     for module in (agenda, forecast, pool):
         monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=now))
-    monkeypatch.setattr("fencepost.locktest.running.load.TICK_S", 1)
+    monkeypatch.setattr("fencepost.campaigns.locktest.running.load.TICK_S", 1)
     monkeypatch.setattr(Plan, "no_disks", None)
     failover = Failover(True, FAILOVER_S, FAILOVER_S + 4)
     monkeypatch.setattr(cluster_plan.failovers, "observe", lambda round, _: failover if round.fault.deposes else None)

@@ -2,10 +2,10 @@
 
 from types import SimpleNamespace
 
-from fencepost.locktest.planning import time_needed
-from fencepost.locktest.planning.agenda import Agenda
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results import summary
+from fencepost.campaigns.locktest.planning import time_needed
+from fencepost.campaigns.locktest.planning.agenda import Agenda
+from fencepost.campaigns.locktest.planning.state import LockTestState
+from fencepost.campaigns.locktest.results import summary
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from tests.fencepost.locktest.planning.started_progress import started
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.findings.accepted import Accepted
-from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.run_folder import RunFolder
 from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.locktest.scripted_lock import FINE, LATE_RELEASE, SLOW, TWO_HOLDERS, Executor, attempt, result_of
 from tests.patience import PATIENCE_S

@@ -2,8 +2,8 @@
 
 import pytest
 
-from fencepost.locktest.planning.next_cases import Job, Value
-from fencepost.locktest.planning.time_limit import TimeLeft
+from fencepost.campaigns.locktest.planning.next_cases import Job, Value
+from fencepost.campaigns.locktest.planning.time_limit import TimeLeft
 
 BOOT_S = 30
 JOBS = {

@@ -4,7 +4,7 @@ import pytest
 
 from checker.history import History
 from cluster.wire.log import Record
-from fencepost.locktest.cases import baseline_cases, baseline_requests
+from fencepost.campaigns.locktest.cases import baseline_cases, baseline_requests
 from tests.checker import script
 
 MS = 10**6

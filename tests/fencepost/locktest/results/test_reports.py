@@ -7,12 +7,12 @@ from junitparser import JUnitXml, Skipped
 from msgspec.structs import replace
 
 from checker.severity import harm_of
-from fencepost.diagnosis.clusters import Diagnosis
+from fencepost.campaigns.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.results import bug_entries, summary
 from fencepost.findings import accepted
-from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results import bug_entries, summary
 from fencepost.output import junit, markdown
+from fencepost.results.diagnosis.clusters import Diagnosis
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from tests.fencepost import printed
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of

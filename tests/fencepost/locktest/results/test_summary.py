@@ -11,15 +11,15 @@ import pytest
 from msgspec.structs import replace
 
 from checker.history import History
-from fencepost import vocabulary
-from fencepost.diagnosis import mistakes
-from fencepost.exits import UserError
-from fencepost.locktest.cases import requirements
-from fencepost.locktest.results import bug_entries, html_report, summary
+from fencepost.basics import vocabulary
+from fencepost.basics.exits import UserError
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.cases import requirements
+from fencepost.campaigns.locktest.results import bug_entries, html_report, summary
 from fencepost.output import markdown
 from fencepost.results import lock_test
+from fencepost.results.diagnosis import mistakes
 from fencepost.results.lock_test import FILE
-from fencepost.run_folder import RunFolder
 from tests.checker import script
 from tests.fencepost import printed
 from tests.fencepost.locktest.replay import replayed

@@ -10,7 +10,7 @@ from checker import cgroups
 from checker.events import NEMESIS, Event
 from checker.timeline import BUSY
 from cluster import places
-from fencepost.locktest.running import load
+from fencepost.campaigns.locktest.running import load
 
 STARVED = Event(0, 0, NEMESIS, "info", BUSY)
 FAULT = Event(0, 0, NEMESIS, "info", "drop-reply", value={"action": "inject"})

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from fencepost.locktest import runner
-from fencepost.locktest.cases.baseline_requests import Request
-from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.sequences import actions, added_faults, generation, scripts, shrinking
-from fencepost.locktest.sequences.model import Role, traits_of
-from fencepost.locktest.sequences.recipes import Recipe
-from fencepost.locktest.sequences.sent_requests import BACKGROUND, KnownCode, Sent
+from fencepost.campaigns.locktest import runner
+from fencepost.campaigns.locktest.cases.baseline_requests import Request
+from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.planning.state import LockTestState
+from fencepost.campaigns.locktest.sequences import actions, added_faults, generation, scripts, shrinking
+from fencepost.campaigns.locktest.sequences.model import Role, traits_of
+from fencepost.campaigns.locktest.sequences.recipes import Recipe
+from fencepost.campaigns.locktest.sequences.sent_requests import BACKGROUND, KnownCode, Sent
 from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
 from fencepost.scenario.reader import for_test, override

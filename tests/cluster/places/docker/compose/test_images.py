@@ -13,8 +13,8 @@ from cluster.errors import PlaceError
 from cluster.places.docker import node_image
 from cluster.places.docker.compose import compose_cli, images, project
 from cluster.places.docker.node_base import ContainerNode
-from fencepost.audit.report import statement_subjects
-from fencepost.audit.verification import unsupported_subjects
+from fencepost.gates.audit.report import statement_subjects
+from fencepost.gates.audit.verification import unsupported_subjects
 from tests.docker_engine import compose_engine
 from tests.fencepost.clusters import team
 

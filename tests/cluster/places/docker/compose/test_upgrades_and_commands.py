@@ -15,12 +15,12 @@ from cluster.places.docker.compose.place import ComposePlace
 from cluster.places.docker.compose.upgrades import Upgrades
 from cluster.readiness import await_ready
 from cluster.systems.redis import Redis
-from fencepost.audit import runner as audits
-from fencepost.exits import UserError
-from fencepost.locktest.clusters import disk_faults, faults, operator_commands
-from fencepost.locktest.clusters.cases import Plan, Planned
-from fencepost.locktest.clusters.pace import Failover, Pace
-from fencepost.locktest.lock_under_test import subject_of
+from fencepost.basics.exits import UserError
+from fencepost.campaigns.locktest.clusters import disk_faults, faults, operator_commands
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned
+from fencepost.campaigns.locktest.clusters.pace import Failover, Pace
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.gates.audit import runner as audits
 from fencepost.scenario import ScenarioError, container_fields, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

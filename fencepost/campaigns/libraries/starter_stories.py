@@ -1,0 +1,109 @@
+"""Writes the commented stories of `fencepost new story`, fitted to an adapter and its servers."""
+
+from __future__ import annotations
+
+import math
+import os
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+import jinja2
+import yaml
+
+from checker import Promises
+from checker.claims import acquire_timeouts
+from cluster.places.base import Capability
+from cluster.systems.files import Files
+from fencepost.basics import command_hints
+from fencepost.basics.exits import UserError
+from fencepost.campaigns.libraries.starter_files import TEMPLATES, Skeleton, write_new
+from fencepost.runs.store.layout import folder_name
+from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.scenario.lock_test import default_lease_ms
+from nemesis import roles
+
+#: The first of these that fits a lock is the start of a story with any other name.
+STORIES = ("kill-leader", "deposed-leader", "restart-all", "crash-under-load", "kill-holder")
+#: With fewer nodes, those that remain without the leader are no majority.
+CLUSTER_NODES_MIN = 3
+#: Longer than a failover or a restart.
+LONG_S = 60
+
+
+def write(name: str | None, folder: Path, lock: Scenario | None, compose: Sequence[Path] = ()) -> Skeleton:
+    """Write the story `name`, or all that fit, for the adapter of `lock` or else for lockd. Raises UserError.
+
+    `compose` has the Compose files that the adapter does not name itself.
+    """
+    unfit = {} if lock is None else _unfit(lock)
+    fitting = [story for story in STORIES if story not in unfit]
+    stem = None if name is None else folder_name(re.sub(r"(?<=.)\.ya?ml$", "", name))
+    if stem is None:
+        chosen = {story: story for story in fitting}
+    elif stem in unfit:
+        raise UserError(f"new story: {stem} needs {unfit[stem]}; for this lock, choose from {', '.join(fitting)}")
+    else:
+        chosen = {stem: stem if stem in STORIES else fitting[0]}
+    templates = jinja2.Environment(
+        loader=jinja2.FileSystemLoader(TEMPLATES), undefined=jinja2.StrictUndefined, trim_blocks=True
+    )
+    values = _values(lock) | {"library": lock and _library_fields(lock, folder, compose)}
+    texts = {
+        f"{file}.yaml": templates.get_template(f"story-{story}.yaml.txt").render(values)
+        for file, story in chosen.items()
+    }
+    files = write_new(folder, texts)
+    return Skeleton(files, tuple(command_hints.command([verb, str(files[0])]) for verb in ("validate", "run")))
+
+
+def _unfit(lock: Scenario) -> dict[str, str]:
+    """Return the stories that cannot happen to a lock, each with what it needs."""
+    if lock.system == Files.name or Capability.KILL not in fault_plan.capabilities(lock):
+        return {story: "a server that can be killed" for story in STORIES if story != "kill-holder"}
+    if lock.nodes < CLUSTER_NODES_MIN:
+        return dict.fromkeys(("kill-leader", "deposed-leader"), f"a cluster of at least {CLUSTER_NODES_MIN} nodes")
+    if _leader_role(lock) == roles.PRIMARY:
+        return {"deposed-leader": "clients that stay with one node"}
+    return {}
+
+
+def _leader_role(lock: Scenario) -> str:
+    """Return the kind of role that comes closest to the node that grants locks."""
+    if roles.PRIMARY in fault_plan.roles(lock):
+        return roles.PRIMARY
+    return roles.LEADER if fault_plan.has_leader(lock) else roles.ANY
+
+
+def _values(lock: Scenario | None) -> dict[str, object]:
+    answered = ", retry: 20s, needs: answered"
+    if lock is None:
+        return {"leader": roles.LEADER, "answered": answered, "expires": True} | _durations(Promises())
+    promises = adapters.promises(lock)
+    return {
+        "leader": _leader_role(lock),
+        "nodes": lock.nodes,
+        # An acquire without a timeout may block for as long as the lock is held, so no answer can be required.
+        "answered": answered if acquire_timeouts.CLAIM in lock.checks else "",
+        "expires": promises is None or promises.lease != "never",
+    } | _durations(promises or Promises())
+
+
+def _durations(promises: Promises) -> dict[str, object]:
+    """Return the stories' short and long lease, and the time within which a short one must end."""
+    short_s = default_lease_ms(promises.min_lease_s) // 1000
+    expiry_s = math.ceil(short_s * (promises.expiry_factor or 1))
+    return {"short": f"{short_s}s", "long": f"{max(LONG_S, short_s)}s", "within": f"{max(LONG_S, 2 * expiry_s)}s"}
+
+
+def _library_fields(lock: Scenario, folder: Path, compose: Sequence[Path]) -> str:
+    """Return the YAML that names the adapter. Paths start at the story, so that it runs from any directory."""
+    adapter = adapters.for_scenario(lock)
+    assert adapter is not None
+    name = adapter.name.rpartition("/")[2]
+    if adapter.root != adapters.SHIPPED.resolve():
+        name = os.path.relpath(adapter.root / name, folder.resolve())
+    fields: dict[str, object] = {"library": name}
+    if compose:
+        fields["compose"] = [os.path.relpath(file.resolve(), folder.resolve()) for file in compose]
+    return yaml.safe_dump(fields, sort_keys=False, allow_unicode=True).rstrip()

@@ -1,0 +1,157 @@
+"""Gives each bug that a test, a search or a suite has found in a cluster a short story, which becomes its example.
+
+The stories are tried after the last run, so that neither disturbs the other's timing. A bug keeps its ID, and the run
+that found it stays in its own directory.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import time
+from collections.abc import Callable, Collection, Mapping
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+import checker
+from fencepost.basics import vocabulary
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.judging.attempt import headline
+from fencepost.campaigns.locktest.judging.run_log import RunLog
+from fencepost.campaigns.locktest.lock_under_test import LockUnderTest
+from fencepost.campaigns.replays.reduction import stored
+from fencepost.campaigns.replays.reduction.failed_drafts import FailedDrafts
+from fencepost.campaigns.replays.reduction.stored import BUDGET_S, Reduced, Reduction
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.diagnosis import clusters, facts, mistakes
+from fencepost.results.entries import bug_entry
+from fencepost.results.lock_test import Failure, LockTestResult
+from fencepost.results.stored_results import finding_of
+from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import Scenario
+
+#: The share of its remaining time that a test gives up for stories, once it has found a bug that needs one.
+SHARE = 0.4
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Shrinker:
+    """Reduces bugs on at most `jobs` clusters, until a time on `time.monotonic` or a signal."""
+
+    until: float
+    interrupts: Interrupts
+    say: Callable[[str], object]
+    jobs: int | None = None
+
+    def story(self, bug: Bug, scenario: Scenario, finding: Path | None, target: Callable[[str], Path]) -> Reduced | str:
+        """Return the bug's story, or why it has none. `target` gives the directory for a story of that name."""
+        hint = f"no short one was found in time; `fencepost shrink {bug.id}` tries for longer"
+        if not bug.evidence or self.interrupts.first or time.monotonic() >= self.until:
+            return hint
+        self.say(f"shrinking {bug.entry.kind} ({bug.id}) to a short story, on fresh clusters; Ctrl-C skips this")
+        name, run, story = f"story.{bug.id}", RunFolder(bug.folder), None
+        reduction = Reduction(
+            dataclasses.replace(scenario, name=name),
+            finding_of(bug.evidence, bug.claim),
+            min(self.until, time.monotonic() + BUDGET_S),
+            lambda line: self.say(f"  {line}"),
+            FailedDrafts(finding),
+            self.jobs,
+            # The worst symptom may need luck, and a milder one none. But a busy machine can cause a late answer.
+            also=[other.claim for other in bug.also if other.entry.safety],
+            noted=lambda: self.interrupts.first,
+        )
+        with reduction.guarded():
+            story = reduction.of(run, run.whole.path, partial(target, name))
+        self.interrupts.first = self.interrupts.first or reduction.signal
+        return story or reduction.error or hint
+
+
+class BugStories:
+    """The stories of one test or search."""
+
+    def __init__(self, subject: LockUnderTest, folder: RunFolder, jobs: int | None = None) -> None:
+        search = subject.spec.search
+        self._is_replay = search is not None and search.until is not None
+        self._is_scripted = search is None
+        self._folder = folder
+        self._jobs = jobs
+        self._stories: dict[str | None, Reduced | str] = {}
+        #: In a suite: the directory of each bug's finding, by bug ID.
+        self.findings: Mapping[str, Path] = {}
+
+    def wanted(self, result: LockTestResult, log: RunLog, known: Collection[str]) -> list[tuple[Failure, Outcome]]:
+        """Return the failures that need a story, one for each entry, with their runs. Those in `known` have one.
+
+        Each has the entry's other new failures as its `also`.
+        """
+        runs = {run.attempt.relative_to(self._folder.path): run.attempt.outcome for run in log.runs}
+        wanted = []
+        for bug in () if self._is_replay else result.failures:
+            new = [part for part in bug.parts if not part.tolerated and part.id not in known]
+            failure = next(iter(new), None)
+            if failure is None or failure.folder not in runs or mistakes.blames_client(failure.mistake):
+                continue
+            if stored.applies_to(runs[failure.folder].scenario):
+                wanted.append((replace(failure, also=tuple(new[1:])), runs[failure.folder]))
+        return wanted
+
+    def find(
+        self, wanted: list[tuple[Failure, Outcome]], until: float, interrupts: Interrupts, say: Callable[[str], object]
+    ) -> None:
+        """Reduce the failures, the worst first, until a time on `time.monotonic` or a signal."""
+        shrinker = Shrinker(until, interrupts, say, self._jobs)
+        for failure, run in wanted:
+            finding = stored.violation(run.results, failure.violated, failure.cited)
+            bug = dataclasses.replace(failure.as_bug(self._folder, {}), evidence=finding.to_dict() if finding else {})
+            filed = self.findings.get(bug.id)
+            self._stories[bug.id] = shrinker.story(bug, run.scenario, filed, self._folder.cases.joinpath)
+
+    def write_reports(self, result: LockTestResult) -> None:
+        """Make each story the replay in its failure's directory. Raises OSError."""
+        for failure in result.parts:
+            if not isinstance(story := self._stories.get(failure.id), Reduced):
+                continue
+            example = RunFolder(self._folder.path / str(failure.folder))
+            if example == story.outcome.folder:
+                stored.write_reports(story.outcome)
+            else:
+                story.lend_to(example)
+
+    def applied_to(self, result: LockTestResult) -> LockTestResult:
+        return replace(result, failures=list(map(self._retold, result.failures)))
+
+    def _retold(self, failure: Failure) -> Failure:
+        failure = replace(failure, also=tuple(map(self._retold, failure.also)))
+        if failure.id not in self._stories:
+            return failure
+        if isinstance(story := self._stories[failure.id], str):
+            return replace(failure, rows=(*failure.rows, ("Story", story)))
+        if story.is_reliable and self._is_scripted:
+            failure = replace(failure, repeatable=True)
+        return _shown_by(failure, story, self._folder.path)
+
+
+def _shown_by(failure: Failure, story: Reduced, test: Path) -> Failure:
+    run, finding = story.outcome.folder, story.finding
+    told = f"{story.size}; it failed in {story.rate} on fresh clusters{story.doubt}"
+    if finding.claim != failure.violated:
+        return replace(failure, rows=(("Story", f"{told}; it shows the bug as: {vocabulary.bug(finding.claim)}"),))
+    failure = replace(
+        failure,
+        rows=(("Story", told),),
+        folder=run.path.relative_to(test).as_posix(),
+        title=bug_entry.read(run.path)[0].when,
+        message=headline(finding),
+        cited=tuple(call.index for call in finding.operations),
+    )
+    if failure.source is not None:  # only the original run was traced, and it points to the client
+        return failure
+    promises = StoredRun(run).drawing_options.promises
+    history = checker.read(run.history)
+    replies = StoredRun(run).wire if run.section("library") else None
+    diagnosis = clusters.diagnose(finding, history, promises, story.experiment, replies=replies)
+    return replace(failure, diagnosis=facts.stored_in(diagnosis, finding, history, promises), seen="", hint="")

@@ -1,0 +1,38 @@
+"""The result of a test as one self-contained HTML page."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from fencepost.basics import vocabulary
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.results import summary
+from fencepost.campaigns.locktest.results.search_plots import SearchPlots
+from fencepost.output import html
+from fencepost.results.lock_test import LockTestResult
+from fencepost.runs.results import stored_picture
+
+_MISTAKES = Path(__file__).parents[3] / "docs/guides/mistakes.md"
+
+
+def render(result: LockTestResult, directory: Path) -> str:
+    """Return the page, with links that are relative to `directory`."""
+    activity = result.search and result.search.activity
+    return html.page(
+        summary.of(result, drawn=True),
+        directory,
+        lambda bug: stored_picture.of(bug.entry, RunFolder(bug.folder)),
+        "test.html",
+        result=result,
+        plots=SearchPlots(activity) if activity and activity.answered else None,
+        words=vocabulary,
+        section=_section,
+    )
+
+
+def _section(mistake: str) -> list[str]:
+    """Return the manual's section on a mistake, as prose and code in turn. The page must work without the manual."""
+    sections = _MISTAKES.read_text("utf-8").split("\n## ")
+    text = next((one.partition("\n")[2] for one in sections if one.lower().startswith(mistake)), "")
+    return [part.strip("\n") for part in re.split("```(?:python)?", text)]

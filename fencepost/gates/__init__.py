@@ -1,0 +1,1 @@
+"""Decides and publishes what many runs show: a night, a release, or the histories that others recorded."""

@@ -1,0 +1,108 @@
+"""Files a suite run's bugs as they are confirmed, so that a kill or a full disk loses none.
+
+These findings are provisional: the end of the suite run files its violations again, with all that it knows by then.
+If it never gets there, the next run of the suite reports them (`findings.storage`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+from cluster import places
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.bug_stories import Shrinker
+from fencepost.campaigns.locktest.checkpoints import Filed
+from fencepost.campaigns.replays.reduction import failed_drafts, stored
+from fencepost.findings import storage
+from fencepost.findings.example import has_story
+from fencepost.findings.finding import State
+from fencepost.findings.replayed import Replayed
+from fencepost.findings.sightings import STORIES
+from fencepost.gates.suites.entry_runner import entry_of
+from fencepost.results.bugs.bug import Bug
+from fencepost.results.evidence import SAMPLE
+from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.store import layout
+from fencepost.scenario import Scenario, ScenarioError
+from fencepost.scenario.suite_file import SuiteEntry
+
+#: About how long the replay of a test's case takes, for each node.
+CASE_S = 5
+
+
+@dataclass(frozen=True, slots=True)
+class EarlyFiling:
+    """Writes to the directory `findings` for the suite run whose journal is named `suite`, from any process."""
+
+    findings: Path
+    suite: str
+    replays: Mapping[str, Replayed] = field(default_factory=dict)
+
+    def file(self, entries: Sequence[Entry]) -> storage.Update:
+        """File the violations of finished runs, and the findings that their replays have reproduced."""
+        now = datetime.now(UTC).strftime(storage.TIME_FORMAT)
+        return storage.update(self.findings, entries, now, self.suite, provisional=True, replays=self.replays)
+
+    def __call__(self, checkpoint: Outcome) -> Filed:
+        """File the bugs of a running test or a checked run, and return their findings. Raises OSError."""
+        update = self.file([entry_of(checkpoint.folder.scenario, checkpoint, 0.0)])
+        reproduced = {name for name, replay in self.replays.items() if replay.reproduced} - update.news.keys()
+        told = {name for name in reproduced if has_story(RunFolder(self.findings / name))}
+        names = {shown.bug_id: shown.finding for of_run in update.shown.values() for shown in of_run}
+        directories = {bug: self.findings / name for bug, name in names.items()}
+        return Filed({bug for bug, name in names.items() if name in told}, directories)
+
+
+@dataclass
+class NewBugs:
+    """The filed bugs that still need a story, or a trial of their replay. A test reduces its own."""
+
+    #: By finding: the seconds to keep for that after the last run.
+    needed_s: dict[str, float] = field(default_factory=dict)
+    #: By the directory of its finding.
+    _untold: dict[Path, tuple[Bug, Scenario]] = field(default_factory=dict)
+
+    def note(self, planned: SuiteEntry, entry: Entry, filed: storage.Update, findings: Path) -> None:
+        """Remember the new bugs of a run that has just been filed, and those whose reduction can be continued."""
+        try:
+            scenario = planned.load()
+        except ScenarioError:  # the file has changed since it ran
+            return
+        for name, bug in filed.first.items():
+            is_new = filed.known[name].state is State.NEW
+            if has_story(RunFolder(findings / name)) or not (is_new or (findings / name / failed_drafts.FILE).exists()):
+                continue
+            if needs_story(scenario):
+                self._untold.setdefault(findings / name, (bug, scenario))
+                self.needed_s[name] = stored.BUDGET_S * is_new
+            elif is_new and places.loop_factory(scenario.place) is None:
+                self.needed_s[name] = SAMPLE * (CASE_S * scenario.nodes if scenario.test else entry.seconds)
+
+    def with_stories(self, entry: Entry, shrinker: Shrinker, store: Path) -> Entry:
+        """Return the entry with the stories that could be found for its bugs."""
+        stories = {}
+        for finding, (bug, scenario) in self._untold.items():
+            if bug.folder != entry.folder:
+                continue
+            with shrinker.interrupts.deferred(store):
+                story = shrinker.story(bug, scenario, finding, lambda name: layout.create(store, name, link=False).path)
+            if isinstance(story, str):
+                continue
+            if story.finding.claim == bug.claim:
+                stories[bug.signature.id] = str(story.outcome.folder.path)
+                continue
+            with contextlib.suppress(OSError):  # the final filing reports a full disk
+                story.lend_to(RunFolder(bug.folder))
+        results = {**(entry.results or {}), "run": {**entry.run, STORIES: stories}}
+        return replace(entry, results=results) if stories else entry
+
+
+def needs_story(scenario: Scenario) -> bool:
+    """Return whether a scenario replays only by chance. A script is a story already, and a simulation is exact."""
+    is_random = scenario.test is None and not scenario.workload.steps
+    return is_random and places.loop_factory(scenario.place) is None and stored.applies_to(scenario)

@@ -1,0 +1,1 @@
+"""A bug, its IDs, and whether two violations are the same bug."""

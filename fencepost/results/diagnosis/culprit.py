@@ -1,0 +1,66 @@
+"""Chooses the call or request that a failure's `where` points to, or none.
+
+The call that completes a violation is often innocent: a refusal is right if a release left the key behind, and so is a
+grant if the holder's lease was cut short. So the culprit is that of the mistake or the observation that explains the
+violation. Without one, a request is blamed only if its reply shows that it changed the lock.
+That a fault hit a request is no evidence against it.
+"""
+
+from __future__ import annotations
+
+from checker import operations
+from checker.claims.catalog import OF_SEVERAL
+from fencepost.results.diagnosis import mistakes, observations
+from fencepost.results.diagnosis.blame import Blame
+from fencepost.results.diagnosis.observations.observation import Culprit
+from fencepost.results.request_effects import NEW_LEASE, deletes
+
+
+def find(blame: Blame) -> Culprit | None:
+    if not blame.cited:  # a process crashed, and its log says where
+        return None
+    if (grant := blame.spent_wait) is not None:
+        lease = next((request for request in blame.requests(grant) if NEW_LEASE.search(request.label)), None)
+        return Culprit(grant, lease, "whose lease began before the wait")
+    if (mistake := mistakes.recognize(blame)) is None:
+        return observations.observe(blame).culprit or _freeing_acquire(blame)
+    if mistake.name == mistakes.UNWRITTEN:
+        return Culprit(blame.unwritten_grant)
+    if mistake.name == mistakes.FAILING_OPEN and blame.swallowed_error is not None:
+        return Culprit(blame.call, blame.swallowed_error)  # no fault of a server excuses that
+    return None if blame.server_faults else _of_mistake(blame, mistake)
+
+
+def _of_mistake(blame: Blame, mistake: mistakes.Mistake) -> Culprit | None:
+    last, call, request = blame.cited[-1], blame.call, blame.request
+    if last.f == operations.LOST and not (blame.foreign_release or blame.foreign_write):
+        return Culprit(last)  # it should have coped with the fault, wherever that was injected
+    if mistake.name in mistakes.OF_DESIGN:
+        return None
+    if request is None:
+        return None if blame.late_renewal is None else Culprit(blame.late_renewal)
+    is_ignored_failure = mistake.name == mistakes.FAILING_OPEN or request is blame.stray_unlock
+    if is_ignored_failure or not blame.changed_nothing(request):
+        return Culprit(call, request)
+    # The fault hit a check, and the write that relied on it did the harm.
+    later = (write for write in (blame.writes(call) if call else ()) if write.index > request.index)
+    acts = (write for write in later if not blame.is_harmless(write) and blame.reply(write) != "QUEUED")
+    return next((Culprit(call, act) for act in acts), None)
+
+
+def _freeing_acquire(blame: Blame) -> Culprit | None:
+    """Return an acquire that was refused, had stored nothing, and then freed a lock while the first holder had it."""
+    if blame.overlap is None or blame.server_faults or blame.on_files or blame.finding.claim in OF_SEVERAL:
+        return None
+    holder, rival = blame.overlap
+    calls = blame.history.by_key[holder.key]
+    releasing = {request.label for call in calls if call.f == "release" for request in blame.writes(call)}
+    releasing -= {request.label for request in blame.writes(holder)}
+    for call in (call for call in calls if call.f == "acquire" and call is not holder):
+        own = [request for request in blame.writes(call) if blame.sender(request) is call]
+        first = next((request for request in own if not blame.is_harmless(request)), None)
+        if first is None or first is own[0] or not (deletes(first) or first.label in releasing):
+            continue
+        if blame.changed_lock(first) and blame.held_until < (blame.arrival(first) or 0) < blame.decided(rival):
+            return Culprit(call, first, "which succeeded while another acquire held the lock")
+    return None
