@@ -2,8 +2,8 @@
 
 import pytest
 
-from fencepost.gates.suites import entry_tests
 from fencepost.results.lock_test import read_test
+from fencepost.results.of_test import judged
 from tests.compatibility.commands import fencepost, unpack
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 from tests.fencepost.locktest.stories import accepting
@@ -17,7 +17,7 @@ def test_the_cases_that_repeat_a_known_bug_run_and_add_no_id(history, tmp_path):
     done = result_of(tmp_path / "all", {"release*": history}, (), accepting(known), ("release.DEL.drop",))
     assert [one.id for one in done.parts] == [one.id for one in known.parts]
     assert "release.DEL.drop-reply" in done.parts[0].cases
-    assert (done.exit_code, done.left_out, entry_tests.gaps(done)) == (0, {}, [])
+    assert (done.exit_code, done.left_out, judged(done).doubts) == (0, {}, [])
 
 
 @needs_program("redis-server")

@@ -173,7 +173,7 @@ def test_results_that_cannot_be_written_are_the_harness_failing(
     def run_it(plan: Scenario, folder: RunFolder, *_: object) -> Outcome:
         return Outcome(plan, folder, results())
 
-    monkeypatch.setattr(runner, "write_json", full)
+    monkeypatch.setattr("fencepost.results.stored_results.write_json", full)
     monkeypatch.setattr(runner, "_run", run_it)
     end = runner.run(scenario(), tmp_path / "store", Console(quiet=True))
     assert end.failure == f"the store cannot be written: {end.folder.path}: No space left on device"

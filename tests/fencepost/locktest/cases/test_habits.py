@@ -62,8 +62,8 @@ def test_a_holder_that_declares_its_exit_passes(result_of):
 @pytest.mark.parametrize(
     ("name", "case"), [("CountsGrants", "acquire.SET.pause"), ("ChecksThenJoins", "acquire.EXEC.pause")]
 )
-def test_a_pause_after_the_grant_still_excuses_two_holders(name, case, result_of):
-    result = result_of(name, case)
+def test_a_pause_after_the_grant_still_excuses_two_holders(name, case, tmp_path):
+    result = replayed(name, tmp_path, only=(case,))
     assert (result.exit_code, states(result)[case]) == (0, "not promised")
 
 

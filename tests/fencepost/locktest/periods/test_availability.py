@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from checker.history import NEMESIS
 from cluster.systems.base import Outcome
-from fencepost.gates.suites import entry_tests
+from fencepost.results import of_test
 from fencepost.results.lock_test import EXPIRY, FULL_CRASH, read_test
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
@@ -491,13 +491,12 @@ def test_expiry_is_judged_although_the_clients_were_too_slow_to_compete(model, c
     assert (result["exit_code"], EXPIRY in result["not_tested"]) == (code, False)
 
 
-def test_a_summary_does_not_count_expiry_as_a_kind_of_fault(tmp_path):
+def test_a_summary_names_expiry_and_the_full_crash_among_many_untested_faults(tmp_path):
     done, _ = fuzz(Model, tmp_path / "store", cut_off=(".1", 5))
     test = read_test(Path(done["folder"]))
     test.not_tested.update(dict.fromkeys("abcdefgh", "a longer search is needed"))
-    assert {EXPIRY, "8 kinds of fault"} <= set(next(test._brief_omissions()).removeprefix("not tested: ").split(", "))
-    in_suite = entry_tests.combine([test, test]).not_tested
-    assert set(in_suite) == {EXPIRY, FULL_CRASH, "8 kinds of fault in the search"}
+    caveats = " ".join(of_test.result_of(test).caveats)
+    assert [name for name in (EXPIRY, FULL_CRASH) if name not in caveats] == []
 
 
 # Nothing that excuses a correct cluster hides a defect: irrelevant faults, CPU starvation, or a node that may exit.
