@@ -88,7 +88,7 @@ def smallest(
     for first in (cited_ones, [one for one in operations if one.index < last], operations):
         kept = complete(operations, first)
         if kept and refused(kept):
-            return _reduced(kept, refused, complete)
+            return reduced(kept, refused, complete)
     return None
 
 
@@ -105,12 +105,12 @@ def _by_key(operations: Sequence[Operation]) -> dict[str, list[Operation]]:
     return dict(sorted(by_key.items()))
 
 
-def _reduced(
+def reduced(
     kept: list[Operation],
     refused: Callable[[Sequence[Operation]], bool],
     complete: Callable[[Sequence[Operation], Sequence[Operation]], list[Operation]],
 ) -> list[Operation]:
-    """Shrink `kept` by removing ever smaller blocks of operations, as long as the rest stays non-linearizable."""
+    """Shrink `kept` by removing ever smaller blocks of operations, as long as the rest is still `refused`."""
     effort = 0
     size = max(1, len(kept) // 2)
     while True:

@@ -3,14 +3,15 @@
 A finding cites the calls that contradict each other, given the rest of the history. Sometimes the rest matters: two
 grants whose replies crossed overlap only because a third one leaves no room for the other order. A reader who checks
 the cited calls alone would then find nothing wrong. So they are checked here in the same way, and if they pass, the
-fewest calls are added that make them fail again.
+fewest calls are added that make them fail again. These may be calls on other locks, which show that the holder's server
+kept serving during a fault.
 
 A grant is added together with its renewals and its release. Without them it could overlap where it never did.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
 import msgspec
@@ -20,6 +21,7 @@ from checker import minimal_counterexample
 from checker.claims import fencing, leases, linearizable, lost_lock, release_answers, sole_holder
 from checker.claims.catalog import EXCLUSION, OF_ONE_CALL
 from checker.explain import renewals
+from checker.grouping import grouped
 from checker.history import HistoryError
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import Operation
@@ -114,7 +116,7 @@ def _missing(claim: str, finding: Finding, cited: Collection[int], view: History
         return {one.index for one in part or ()} - set(cited)
     groups = _nearest_grants(related, named)
     if not violates(groups):
-        return set()
+        groups = _on_any_lock(view.operations, violates)
     for group in reversed(groups):
         if violates(fewer := [other for other in groups if other is not group]):
             groups = fewer
@@ -124,6 +126,23 @@ def _missing(claim: str, finding: Finding, cited: Collection[int], view: History
         if violates([rest := [one for one in added if one is not late]]):
             added = rest
     return {one.index for one in added} - set(cited)
+
+
+def _on_any_lock(
+    operations: Sequence[Operation], violates: Callable[[list[list[Operation]]], bool]
+) -> list[list[Operation]]:
+    """Return the fewest grants and other calls of the whole history that make a violation; none if it is too long."""
+    by_key = grouped(operations, lambda call: call.key)
+    used = {grant: own for calls in by_key.values() for grant, own in calls_by_grant(calls).items()}
+    of_grants = {one.index for calls in used.values() for one in calls}
+
+    def groups(calls: Sequence[Operation]) -> list[list[Operation]]:
+        return [[one, *used.get(one.index, ())] for one in calls]
+
+    first = [one for one in operations if one.index not in of_grants]
+    if len(operations) > minimal_counterexample.OPERATIONS_MAX_FOR_PARTS or not violates(groups(first)):
+        return []
+    return groups(minimal_counterexample.reduced(first, lambda kept: violates(groups(kept)), lambda _, kept: [*kept]))
 
 
 def _nearest_grants(operations: Sequence[Operation], named: Collection[int]) -> list[list[Operation]]:
