@@ -78,7 +78,8 @@ def search() -> int:
         searched = per_seed.Search(scenarios, range(chosen.seeds), keep_going=True, for_s=None)
         tally = searched.run(chosen.jobs, chosen.store, told)
     rows = {str(one.library): row(one, [ran for ran in runs if ran.scenario == one.name]) for one in scenarios}
-    print(HEAD + "\n".join(rows.values()), searched.describe(), sep="\n\n")
+    outcomes = f"{len(tally.found)} with a violation, {len(tally.failed)} failed, {tally.undecided} without a verdict"
+    print(HEAD + "\n".join(rows.values()), f"{tally.runs} runs in {tally.seconds:.0f} s: {outcomes}", sep="\n\n")
     return int(tally.interrupted or bool(tally.failed))
 
 
