@@ -1,7 +1,7 @@
 """The `fencepost` application, and the options and helpers that its commands share.
 
-A command ends by raising `Finished`, so that `fencepost.cli` can tell its exit code from typer's own: typer exits with
-2 for wrong arguments, which here means "unknown".
+A command that returns exits with 0. For any other code it raises `Finished`, so that `fencepost.cli` can tell that from
+typer's own: typer exits with 2 for wrong arguments, which here means "unknown".
 """
 
 from __future__ import annotations
@@ -9,7 +9,8 @@ from __future__ import annotations
 import json
 import logging
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -86,6 +87,11 @@ def make_console(as_json: bool, *, quiet: bool = False, verbose: bool = False) -
     return console if console.is_terminal else Console(stderr=as_json, quiet=quiet, width=LOG_WIDTH)
 
 
+def printer(console: Console) -> Callable[[str], None]:
+    """Return a function that prints a line as it is: without markup, highlighting or wrapping."""
+    return lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)
+
+
 def print_json(document: dict[str, Any]) -> None:
     from fencepost.basics.atomic_files import masked_json
 
@@ -113,7 +119,13 @@ def expect_outside_audits(*paths: Path) -> None:
 def write_file(path: Path, write: Callable[[Path], None]) -> None:
     """Call `write(path)`, turning an OSError into a UserError."""
     expect_outside_audits(path)
-    try:
+    with writing(path):
         write(path)
+
+
+@contextmanager
+def writing(path: Path) -> Iterator[None]:
+    try:
+        yield
     except OSError as problem:
         raise UserError(f"{path}: cannot be written: {problem.strerror or problem}") from problem

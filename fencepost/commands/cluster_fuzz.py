@@ -12,7 +12,7 @@ from fencepost.campaigns.fuzzing.dispatch import Options, Searched, combined
 from fencepost.campaigns.fuzzing.simulated.fuzz import COUNTED, Tally
 from fencepost.campaigns.locktest import runner, seeded_runs
 from fencepost.campaigns.locktest.running import activity
-from fencepost.commands.test import connected
+from fencepost.commands.simulation_options import connected
 from fencepost.results.lock_test import LockTestResult
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario

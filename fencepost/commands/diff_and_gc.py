@@ -12,13 +12,13 @@ from rich.table import Table
 from rich.text import Text
 
 from cluster.plurals import counted
-from cluster.quantities import parse_duration_ns
 from fencepost.basics import audit_folder
 from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.commands.app import EPILOG, JsonOption, StoreOption, expect_outside_audits, make_console, print_json
 from fencepost.commands.maintenance import retention
+from fencepost.commands.simulation_options import duration_ns
 from fencepost.gates.suites import comparison
 from fencepost.gates.suites.comparison import Change
 from fencepost.results.bugs import same_bug
@@ -125,10 +125,7 @@ def gc(
 
     A suite's known bugs are always kept, and so is a run with an unexpected violation that is none of them.
     """
-    try:
-        young = timedelta(microseconds=parse_duration_ns(age) / 1000)
-    except ValueError as problem:
-        raise UserError(f"--age: found {age!r}; expected {problem}") from None
+    young = timedelta(microseconds=duration_ns("--age", age) / 1000)
     expect_outside_audits(folder)
     runs = index.runs(folder) if folder.is_dir() else []
     found = retention.select(folder, runs, findings or folder / "findings", keep, young, datetime.now(UTC))
@@ -145,4 +142,3 @@ def gc(
         print(f"kept {counted(len(found.unfiled), 'old run')} with a violation that no suite has filed")
     for run in found.unhealed:
         print(escape_controls(f"kept {folder / run.folder}: a killed run with leftovers; `fencepost heal` it first"))
-    raise Finished(Exit.VALID)

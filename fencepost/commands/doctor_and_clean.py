@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, NoReturn
 
@@ -20,6 +19,7 @@ from fencepost.commands.app import (
     VerboseOption,
     make_console,
     print_json,
+    printer,
 )
 from fencepost.commands.maintenance import cleanup as upkeep
 from fencepost.commands.maintenance import doctor as doctors
@@ -44,7 +44,7 @@ def heal(
     Removes the containers, networks, processes and remote files that are labelled with the run, collects its logs and
     records its faults as healed. A run that is still alive heals itself.
     """
-    _finish_upkeep(upkeep.heal(folder, _lines(as_json, verbose)), as_json)
+    _finish_upkeep(upkeep.heal(folder, printer(make_console(as_json, verbose=verbose))), as_json)
 
 
 @app.command(epilog=EPILOG)
@@ -65,7 +65,8 @@ def clean(
     with --hosts, the leftovers of any run are removed.
     """
     named = () if hosts is None else hosts_file.load(hosts)
-    report = upkeep.clean(_lines(as_json, verbose), everything=everything, images=images, hosts=named)
+    say = printer(make_console(as_json, verbose=verbose))
+    report = upkeep.clean(say, everything=everything, images=images, hosts=named)
     _finish_upkeep(report, as_json)
 
 
@@ -119,15 +120,9 @@ def build_image(
     with docker_engine.explained(f"the image {image} could not be tagged"):
         client.images.get(image).tag(image_build.NODES.repository)
     print(f"the node image is {image}")
-    raise Finished(Exit.VALID)
 
 
 def _finish_upkeep(report: upkeep.Report, as_json: bool) -> NoReturn:
     if as_json:
         print_json(report.to_dict())
     raise Finished(report.exit)
-
-
-def _lines(as_json: bool, verbose: bool) -> Callable[[str], None]:
-    console = make_console(as_json, verbose=verbose)
-    return lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)

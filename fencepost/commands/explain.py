@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import webbrowser
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
@@ -13,7 +14,9 @@ import msgspec
 import typer
 
 import checker
+from checker.faults.rules import explained
 from checker.history import Event
+from checker.verdict import Excused
 from fencepost.basics import vocabulary
 from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import Exit, Finished, UserError
@@ -23,7 +26,6 @@ from fencepost.commands import bug_ids
 from fencepost.commands.app import JsonOption, StoreOption, make_console, print_json
 from fencepost.gates.histories import check as checking
 from fencepost.gates.histories import external_formats
-from fencepost.output.console import exemptions
 from fencepost.results import lock_test
 from fencepost.results.entries import bug_entry, phrases
 from fencepost.results.entries import explanation as story
@@ -117,7 +119,22 @@ def _undecided(results: checker.Results, claim: str | None) -> Iterator[str]:
 
 
 def _exempted(results: checker.Results, claim: str | None) -> list[str]:
-    return [indented(vocabulary.plain(line)) for line in exemptions.lines(results, claim)]
+    return [indented(vocabulary.plain(line)) for line in _exemptions(results, claim)]
+
+
+def _exemptions(results: checker.Results, claim: str | None) -> Iterator[str]:
+    """Yield the first exemption of each check, rule and fault, with the number of the others."""
+    alike: defaultdict[tuple[str, str, str], list[Excused]] = defaultdict(list)
+    for name, result in results.claims.items():
+        for one in (*result.excused, *result.exempt_outages) if claim in (None, name) else ():
+            alike[name, one.rule or one.limit, one.fault].append(one)
+    for (name, rule, fault), (first, *others) in alike.items():
+        key = "" if first.key is None or repr(first.key) in first.message else f"key {first.key!r}, "
+        more = f", and {len(others):,} more" if others else ""
+        yield f"Exempt: {name}: {first.message} ({key}{first.first_s:.1f} s to {first.last_s:.1f} s){more}"
+        yield f"  Rule:  {explained(rule)}"
+        if fault:
+            yield f"  Fault: {fault}"
 
 
 def _exempted_in_cases(test: lock_test.LockTestResult, folder: Path, claim: str | None) -> Iterator[str]:
@@ -184,7 +201,6 @@ def open_report(run: RunArgument = None, store: StoreOption = Path("store")) -> 
     report, section = _report(run, store)
     if not webbrowser.open(report.resolve().as_uri() + section):
         print(indented(str(report.resolve())))
-    raise Finished(Exit.VALID)
 
 
 def _report(run: Path | None, store: Path) -> tuple[Path, str]:

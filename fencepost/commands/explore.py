@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
-from cluster.explore import Bounds, Explored, InvariantError, lines, mermaid
+from cluster.explore import Bounds, InvariantError, lines, mermaid
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.campaigns.lockd_tools import model_checking
@@ -20,6 +20,7 @@ from fencepost.commands.app import (
     expect_writable,
     make_console,
     print_json,
+    printer,
     write_file,
 )
 from fencepost.commands.simulation_options import known_mutant, seconds
@@ -63,35 +64,32 @@ def explore(
         known_mutant(mutant)
     if out is not None:
         expect_writable(out)
-    console = make_console(as_json, quiet=quiet)
+    say = printer(make_console(as_json, quiet=quiet))
     setting = model_checking.setting_for(mutant)
     setting = replace(setting, bounds=_bounded(setting.bounds, bound or ()), led=setting.led if led is None else led)
 
-    def observe(so_far: Explored) -> None:
-        console.print(so_far.describe(), markup=False, highlight=False, soft_wrap=True)
-
-    console.print(f"bounds      {setting.bounds.describe()}", markup=False, highlight=False, soft_wrap=True)
+    say(f"bounds      {setting.bounds.describe()}")
     try:
         with terminable():
             space, begin, explored = model_checking.run(
-                setting, mutant, depth=depth, for_s=None if for_ is None else seconds("--for", for_), observe=observe
+                setting, mutant, depth=depth, for_s=seconds(for_), observe=lambda so_far: say(so_far.describe())
             )
     except model_checking.InitialStateError as problem:
         raise UserError(f"--led: {problem}") from None
     except InvariantError as violation:
         raise UserError(f"the initial state already violates an invariant ({violation}); use --cold") from None
     if explored.interrupted:
-        console.print("interrupted before all states were visited")
+        say("interrupted before all states were visited")
     trace = list(lines(space, explored.trace))
     for number, line in enumerate(trace, 1):
         if number == len(begin) + 1 and begin:
-            console.print("    after this set-up:")
+            say("    after this set-up:")
         way = f"{line.source} -> {line.target}" if line.target else line.source
-        console.print(f"{number:>4}  {way:<16}{line.words}", markup=False, highlight=False, soft_wrap=True)
-    console.print(explored.verdict(), markup=False, highlight=False, soft_wrap=True)
+        say(f"{number:>4}  {way:<16}{line.words}")
+    say(explored.verdict())
     if out is not None and trace:
         write_file(out, lambda path: write_text(path, mermaid(trace)))
-        console.print(f"written     {out}", markup=False, soft_wrap=True)
+        say(f"written     {out}")
     if as_json:
         print_json(
             {

@@ -33,7 +33,7 @@ from fencepost.commands.app import (
     make_console,
     print_json,
 )
-from fencepost.commands.simulation_options import EngineOption, engine_named, seconds, with_mutant
+from fencepost.commands.simulation_options import EngineOption, MutantOption, engine_named, seconds, with_mutant
 from fencepost.scenario import Scenario
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
 
@@ -74,9 +74,7 @@ def fuzz(
         typer.Option(metavar="DIR", help="Simulate from the scenarios in this directory, and save the best there."),
     ] = None,
     keep_going: Annotated[bool, typer.Option("--keep-going", help="Continue after a violation or failure.")] = False,
-    mutant: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Test this mutant, a lockd with a deliberate bug.")
-    ] = None,
+    mutant: MutantOption = None,
     sequences: Annotated[
         bool, typer.Option("--sequences", help="Search a library's sequences of actions, even if it has a cluster.")
     ] = False,
@@ -137,7 +135,7 @@ def fuzz(
 def _extent(seeds: str | None, for_: str | None, seed: int | None) -> tuple[Sequence[int] | None, float | None, int]:
     """Return the range of seeds or the seconds to search, and the first seed for real servers. Raises UserError."""
     if seeds is None and for_ is not None:
-        return None, seconds("--for", for_), secrets.randbelow(FRESH_SEEDS) if seed is None else seed
+        return None, seconds(for_), secrets.randbelow(FRESH_SEEDS) if seed is None else seed
     if seeds is None or for_ is not None:
         raise UserError("give either --seeds A..B or --for DURATION")
     try:

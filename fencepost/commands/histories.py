@@ -14,13 +14,14 @@ import typer
 from msgspec import structs
 
 from checker import Results
+from checker.formats import Format, Layout, Names
 from fencepost.basics import masked_output
 from fencepost.basics.exits import Exit, Finished, UserError, worst
 from fencepost.basics.terminal_escaping import escape_controls, indented
-from fencepost.commands.app import EPILOG, JsonOption, QuietOption, expect_writable, print_json, write_file
+from fencepost.commands.app import EPILOG, JsonOption, QuietOption, expect_writable, print_json, write_file, writing
 from fencepost.gates.histories import check as checking
 from fencepost.gates.histories import check_recordings, discovery, external_formats
-from fencepost.gates.histories.check_options import Request
+from fencepost.gates.histories.check_options import Reading, Request
 from fencepost.gates.histories.outcome import Outcome
 from fencepost.output.console import verdicts
 
@@ -164,21 +165,11 @@ def check(
     key-value, or your own class.
     """
     names = [name.strip() for name in ",".join(claims).split(",") if name.strip()] if claims else None
-    reading = external_formats.reading(
-        format,
-        maps or [],
-        map_errors or [],
-        token,
-        key,
-        model,
-        independent,
-        seconds,
-        megabytes,
-        initial,
-        nil_unknown,
-        map_fields or [],
-        time_unit,
-    )
+    mapped = Names(external_formats.pairs("--map", maps), external_formats.pairs("--map-error", map_errors), token, key)
+    layout = Layout(external_formats.pairs("--map-field", map_fields), time_unit)
+    settings = external_formats.model_settings(model, initial, nil_unknown, seconds, megabytes)
+    file_format = external_formats.choice("--format", format, Format)
+    reading = Reading(file_format, mapped, model, independent, seconds, megabytes, settings, layout)
     if model is not None and (report is not None or certificate is not None or names is not None):
         raise UserError(
             "--model cannot be combined with --claims, --report or --certificate, which apply to lock histories"
@@ -242,24 +233,17 @@ def check(
         is_unfinished = request.cut_short is not None and code is not Exit.VIOLATED
         news = f"the run did not finish; until then, {results.verdict}" if is_unfinished else verdicts.news(results)
         verdicts.show([*lines, verdicts.last_line(document["verdict"], news, results.seconds)], err=as_json)
-        extras: list[Callable[[], Iterable[str]]] = []
-        if report is not None:
-            extras.append(lambda: checking.write_report(report, events, document, request))
-        if draw is not None:
-            extras.append(lambda: (f"drawing     {file}" for file in checking.draw(results, draw)))
-        if sub_history is not None:
-            parts = sub_history
-            extras.append(
-                lambda: (f"part        {file}" for file in checking.write_parts(results, request, events, parts))
-            )
-        if certificate is not None:
-            extras.append(lambda: _write_certificate(request, results, certificate))
-        if junit is not None:
-            extras.append(partial(_write_junit, junit, [outcome]))
-        code = worst([code, *(_write_extra(extra, err=as_json or quiet) for extra in extras)])
+        write = partial(_write_extra, err=as_json or quiet)
+        written = [
+            write(report, lambda file: checking.write_report(file, events, document, request)),
+            write(draw, partial(checking.draw, results)),
+            write(sub_history, partial(checking.write_parts, results, request, events)),
+            write(certificate, partial(_write_certificate, request, results)),
+            write(junit, partial(_write_junit, [outcome])),
+        ]
         if as_json:
             print_json(document)
-        raise Finished(code)
+        raise Finished(worst([code, *written]))
 
 
 def _check_many(
@@ -276,29 +260,30 @@ def _check_many(
     if Path("-") in found.paths:
         raise UserError("standard input (-) cannot be checked together with other histories")
     outcomes = many.check(found, request_for, jobs, quiet=quiet, err=as_json)
-    written = (
-        Exit.VALID if junit is None else _write_extra(partial(_write_junit, junit, outcomes), err=as_json or quiet)
-    )
+    written = _write_extra(junit, partial(_write_junit, outcomes), err=as_json or quiet)
     if as_json:
         print_json(many.document(outcomes, found.ignored))
     return worst([written, *(outcome.code for outcome in outcomes)])
 
 
-def _write_junit(path: Path, outcomes: Sequence[Outcome]) -> Iterator[str]:
+def _write_junit(outcomes: Sequence[Outcome], path: Path) -> Iterator[str]:
     from fencepost.gates.histories import junit
 
     write_file(path, lambda file: junit.write(file, outcomes))
     yield f"junit       {path}"
 
 
-def _write_extra(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
+def _write_extra(path: Path | None, write: Callable[[Path], Iterable[str]], *, err: bool) -> Exit:
     """Write one optional output and print its lines. A failure is reported without hiding the verdict."""
+    if path is None:
+        return Exit.VALID
     try:
-        for line in extra():
-            typer.echo(escape_controls(line), err=err)
+        with writing(path):
+            lines = list(write(path))
     except UserError as problem:
         print(escape_controls(f"fencepost: {problem}"), file=sys.stderr)
         return Exit.BAD_INPUT
+    verdicts.show(map(escape_controls, lines), err=err)
     return Exit.VALID
 
 
@@ -360,7 +345,6 @@ def export(
         shown = escape_controls if sys.stdout.isatty() else str
         for part in parts:
             print(shown(part), end="", file=masked_output.unmasked(sys.stdout))
-    raise Finished(Exit.VALID)
 
 
 @app.command(epilog=EPILOG)
@@ -375,7 +359,6 @@ def lint(history: HistoryArgument, format: FormatOption = "auto") -> None:
         found = external_formats.suspicions(path, format)
     for line in found or ["nothing suspicious"]:
         print(indented(f"{history}: {line}"))
-    raise Finished(Exit.VALID)
 
 
 def _expect_no_recording(history: Path, command: str) -> None:

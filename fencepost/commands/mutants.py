@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -42,7 +42,6 @@ def mutants_list(as_json: JsonOption = False) -> None:
     else:
         for name, mutant in sorted(MUTANTS.items()):
             print(f"{name:<28}{mutant.description}")
-    raise Finished(Exit.VALID)
 
 
 @mutants_app.command("run")
@@ -64,7 +63,7 @@ def mutants_run(
     unchanged and stores every run.
     """
     known_mutant(name)
-    hunted = matrix.scenarios_for(name) if not scenarios else _load(scenarios)
+    hunted = [runner.load(path) for path in scenarios] if scenarios else matrix.scenarios_for(name)
     hunted = [with_mutant(scenario_files.override(one, place=place), name) for one in hunted]
     console = make_console(as_json, quiet=quiet)
     if place == "sim":
@@ -162,7 +161,3 @@ def _rows_in(data: Path, seeds: int, repeats: int) -> dict[str, Row]:
         raise UserError(f"--resume: {data} cannot be read: {problem.strerror or problem}") from None
     except (ValueError, KeyError, TypeError) as problem:
         raise UserError(f"--resume: {data} is not kill matrix data ({type(problem).__name__}: {problem})") from None
-
-
-def _load(paths: Iterable[Path]) -> list[Scenario]:
-    return [runner.load(path) for path in paths]

@@ -206,7 +206,6 @@ def try_adapter(
     if CheckStatus.UNKNOWN in marks:
         raise Finished(Exit.UNKNOWN)
     console.print("the lock works without faults; `fencepost test` adds them", soft_wrap=True)
-    raise Finished(Exit.VALID)
 
 
 def _print_result(console: Console, answer: CheckResult) -> None:

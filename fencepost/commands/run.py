@@ -11,7 +11,7 @@ from typing import Annotated, NoReturn
 import typer
 
 from fencepost.basics import audit_folder
-from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.exits import Finished, UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
 from fencepost.campaigns import changed_calls, run_or_test
@@ -41,6 +41,7 @@ from fencepost.scenario import Scenario, release_artefacts
 app = typer.Typer()
 
 
+PlaceOption = Annotated[str | None, typer.Option(metavar="NAME", help="Override where the nodes run, such as docker.")]
 _OTHER_REQUESTS = (
     "This scenario targets a specific request. To judge code that sends other requests, run `fencepost test`;"
     " to bisect, use the repro.yaml at the top of that test's directory."
@@ -50,9 +51,7 @@ _OTHER_REQUESTS = (
 @app.command(epilog=EPILOG)
 def run(
     scenario: Annotated[Path, typer.Argument(metavar="SCENARIO", help="A scenario file (YAML).")],
-    place: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Override where the nodes run, such as docker.")
-    ] = None,
+    place: PlaceOption = None,
     hosts: HostsOption = None,
     network: NetworkOption = None,
     accept_new_host_keys: AcceptOption = False,
@@ -114,9 +113,7 @@ def repro(
     scenario: Annotated[
         Path, typer.Argument(metavar="ID|FILE", help="A bug ID, a run's repro.yaml, or any scenario file.")
     ],
-    place: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Override where the nodes run, such as docker.")
-    ] = None,
+    place: PlaceOption = None,
     hosts: HostsOption = None,
     network: NetworkOption = None,
     times: Annotated[
@@ -230,7 +227,6 @@ def runs(
         console.print(tables.runs_table(found[:most], states, folder), soft_wrap=True)
         if len(found) > most:
             console.print(f"and {len(found) - most} more", style="dim")
-    raise Finished(Exit.VALID)
 
 
 def _state(folder: Path) -> str:

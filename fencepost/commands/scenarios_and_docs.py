@@ -14,7 +14,7 @@ import typer
 from rich.markdown import Markdown
 
 from fencepost.basics import command_hints
-from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.exits import UserError
 from fencepost.commands.app import JsonOption, make_console, print_json, write_file
 from fencepost.scenario import shipped
 
@@ -43,22 +43,18 @@ SECTIONS = {
 def scenarios(context: typer.Context, as_json: JsonOption = False) -> None:
     """List the shipped scenarios if no subcommand is given. Their names work in place of a scenario file."""
     if context.invoked_subcommand is None:
-        _list(as_json)
+        list_scenarios(as_json)
 
 
 @scenarios_app.command("list")
 def list_scenarios(as_json: JsonOption = False) -> None:
     """List the scenarios with their descriptions."""
-    _list(as_json)
-
-
-def _list(as_json: bool) -> None:
     kinds = {"suites": shipped.suites(), "scenarios": shipped.scenarios()}
     if as_json:
         print_json(
             {kind: {name: shipped.summary(file) for name, file in files.items()} for kind, files in kinds.items()}
         )
-        raise Finished(Exit.VALID)
+        return
     columns = make_console(False).width
     longest = max(len(name) for files in kinds.values() for name in files)
     for kind, files in kinds.items():
@@ -66,14 +62,12 @@ def _list(as_json: bool) -> None:
         for name, file in files.items():
             print(f"  {name:<{longest}}  {shorten(shipped.summary(file), columns - longest - 4, placeholder=' ...')}")
     print(f"run one: {command_hints.command(['run', 'mutex-kills'])}, {command_hints.command(['suite', 'smoke'])}")
-    raise Finished(Exit.VALID)
 
 
 @scenarios_app.command()
 def show(names: Names) -> None:
     """Print scenario files."""
     print("\n".join(file.read_text(encoding="utf-8") for file in _files(names).values()), end="")
-    raise Finished(Exit.VALID)
 
 
 @scenarios_app.command()
@@ -90,16 +84,14 @@ def copy(
     for target, file in found.items():
         write_file(target, lambda path, file=file: shutil.copyfile(file, path))  # type: ignore[misc]
         print(f"wrote {target}")
-    raise Finished(Exit.VALID)
 
 
 def _files(names: list[str]) -> Mapping[str, Path]:
     known = {**shipped.suites(), **shipped.scenarios()}
-    return {name: known[name] if name in known else _reject_unknown(name) for name in names}
-
-
-def _reject_unknown(name: str) -> Path:
-    raise UserError(f"{name}: no scenario of that name is shipped; `fencepost scenarios` lists them")
+    for name in names:
+        if name not in known:
+            raise UserError(f"{name}: no scenario of that name is shipped; `fencepost scenarios` lists them")
+    return {name: known[name] for name in names}
 
 
 @app.command()
@@ -121,7 +113,6 @@ def docs(
         _show_page(page)
     elif examples is None:
         _list_pages()
-    raise Finished(Exit.VALID)
 
 
 def _list_pages() -> None:

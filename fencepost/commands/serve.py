@@ -11,7 +11,7 @@ import typer
 import uvicorn
 
 from cluster.address import is_loopback
-from fencepost.basics.exits import Exit, Finished, UserError
+from fencepost.basics.exits import UserError
 from fencepost.commands.app import StoreOption
 from fencepost.findings.accepted import load
 from fencepost.gates.web.app import create_app
@@ -53,4 +53,3 @@ def serve(
         access_log=False,
     )
     uvicorn.Server(config).run(sockets=[listening])
-    raise Finished(Exit.VALID)

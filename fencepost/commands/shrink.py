@@ -27,7 +27,7 @@ from fencepost.campaigns.shrinking import shrink as shrinking
 from fencepost.campaigns.shrinking.real_nodes import SHRINKING, Trials
 from fencepost.commands import bug_ids, shrink_to_story
 from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
-from fencepost.commands.simulation_options import JobsOption, engine_named, seconds, with_mutant
+from fencepost.commands.simulation_options import JobsOption, MutantOption, duration_ns, engine_named, with_mutant
 from fencepost.output.report import operation_diagram, picture_svg
 from fencepost.results.entries import bug_entry, explanation, run_entries
 from fencepost.results.entries.descriptions import Recorded
@@ -53,9 +53,7 @@ def shrink(
         str | None,
         typer.Option(metavar="CLAIM", help="The check that must keep failing. Default: the one that `explain` shows."),
     ] = None,
-    mutant: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Test this mutant, a lockd with a deliberate bug.")
-    ] = None,
+    mutant: MutantOption = None,
     seed: Annotated[int | None, typer.Option(help="Override the scenario's seed.")] = None,
     for_: Annotated[
         str | None,
@@ -122,7 +120,8 @@ class _Job:
     started: float = field(default_factory=time.monotonic)
 
     def until(self, plan: Scenario, share: float = 1) -> float:
-        return self.started + share * seconds("--for", self.limit or ("2m" if plan.place == "sim" else "30m"))
+        limit = self.limit or ("2m" if plan.place == "sim" else "30m")
+        return self.started + share * duration_ns("--for", limit) / 1e9
 
     def say(self, line: str) -> None:
         self.print(f"{time.monotonic() - self.started:6.1f} s  {line}")

@@ -20,7 +20,7 @@ from fencepost.campaigns.fuzzing.simulated import corpus as corpora
 from fencepost.campaigns.fuzzing.simulated import fuzz as fuzzing
 from fencepost.campaigns.fuzzing.simulated import fuzz_scheduler
 from fencepost.campaigns.fuzzing.simulated.fuzz import Job, JobResult, Tally
-from fencepost.commands.app import expect_writable, write_file
+from fencepost.commands.app import expect_writable, printer, write_file
 from fencepost.commands.simulation_options import engine_named, with_mutant
 from fencepost.output import terminal
 from fencepost.runs import runner
@@ -129,7 +129,7 @@ class _Reporter:
     """
 
     def __init__(self, console: Console, folder: Path) -> None:
-        self._console = console
+        self._notify = printer(console)
         self._folder = folder
         self._kept = 0
         #: The run directories of the repeated findings.
@@ -177,6 +177,3 @@ class _Reporter:
             self.folders.append(str(outcome.folder.path))
             if outcome.signal is not None:
                 raise KeyboardInterrupt(outcome.signal)
-
-    def _notify(self, line: str) -> None:
-        self._console.print(line, markup=False, highlight=False, soft_wrap=True)

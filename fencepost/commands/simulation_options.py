@@ -1,7 +1,9 @@
-"""Options and argument parsing shared by the search commands."""
+"""Options and argument parsing shared by the commands that run or search."""
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Annotated
 
@@ -18,7 +20,9 @@ JobsOption = Annotated[
     int | None,
     typer.Option("--jobs", "-j", min=1, metavar="N", help="The number of worker processes. Default: one per core."),
 ]
-
+MutantOption = Annotated[
+    str | None, typer.Option(metavar="NAME", help="Test this mutant, a lockd with a deliberate bug.")
+]
 EngineOption = Annotated[
     str | None,
     typer.Option("--engine", metavar="ADDRESS", help="Run on a Dask cluster: dask://HOST:PORT of its scheduler."),
@@ -30,6 +34,18 @@ def engine_named(name: str | None, jobs: int | None) -> Engine:
         return worker_pools.named(name, jobs)
     except worker_pools.EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
+
+
+@contextlib.contextmanager
+def connected(address: str | None) -> Iterator[worker_pools.DaskPool | None]:
+    """Yield the Dask workers at the address of `--engine`; None for this machine. Raises UserError."""
+    try:
+        engine = worker_pools.named(address)
+        pool = engine.open() if isinstance(engine, worker_pools.Dask) else None
+    except worker_pools.EngineError as problem:
+        raise UserError(f"--engine: {problem}") from None
+    with pool or contextlib.nullcontext():
+        yield pool
 
 
 def with_mutant(scenario: Scenario, mutant: str | None) -> Scenario:
@@ -50,8 +66,14 @@ def known_mutant(name: str) -> None:
         raise UserError(f"no mutant {name!r}; expected one of {', '.join(sorted(mutants.names()))}")
 
 
-def seconds(option: str, text: str) -> float:
+def seconds(text: str | None) -> float | None:
+    """Return the value of `--for`, if it is given. Raises UserError."""
+    return None if text is None else duration_ns("--for", text) / 1e9
+
+
+def duration_ns(option: str, text: str) -> int:
+    """Parse the value of an option. Raises UserError."""
     try:
-        return parse_duration_ns(text) / 1e9
+        return parse_duration_ns(text)
     except ValueError as problem:
         raise UserError(f"{option}: found {text!r}; expected {problem}") from None

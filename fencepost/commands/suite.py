@@ -11,7 +11,6 @@ from typing import Annotated
 import typer
 from rich.console import Console
 
-from cluster.quantities import parse_duration_ns
 from fencepost.basics.exits import Finished, UserError
 from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.commands.app import (
@@ -28,11 +27,12 @@ from fencepost.commands.app import (
     expect_writable,
     make_console,
     print_json,
+    printer,
     write_file,
 )
 from fencepost.commands.fail_on import ANY, NEW, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
-from fencepost.commands.simulation_options import EngineOption, engine_named
+from fencepost.commands.simulation_options import EngineOption, engine_named, seconds
 from fencepost.findings import accepted as accepted_file
 from fencepost.findings import damage
 from fencepost.gates.suites import entry_runner as suites
@@ -149,12 +149,10 @@ def suite(
     drawn = _seed(seed, interrupted)
     planned = suites.collect(scenarios, drawn, network=network, hosts=hosts)
     if newest:
-        planned = latest_releases.with_newest(
-            planned, lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)
-        )
-    journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
+        planned = latest_releases.with_newest(planned, printer(console))
+    journal = interrupted or Journal.begin(folder, name, drawn, seconds(budget))
     width = jobs or parallel_runs.default_width(planned)
-    budget_s = journal.budget_s if budget is None else _seconds(budget)
+    budget_s = journal.budget_s if budget is None else seconds(budget)
     plan = Plan(
         planned,
         seed=journal.seed,
@@ -226,15 +224,6 @@ def _seed(given: int | None, interrupted: Journal | None) -> int:
 def _warn(warnings: Iterable[str], console: Console) -> None:
     for warning in warnings:
         console.print(f"warning     {escape_controls(warning)}", style="yellow", markup=False, soft_wrap=True)
-
-
-def _seconds(text: str | None) -> float | None:
-    if text is None:
-        return None
-    try:
-        return parse_duration_ns(text) / 1e9
-    except ValueError as problem:
-        raise UserError(f"--for: found {text!r}; expected {problem}") from None
 
 
 def _shard(text: str) -> tuple[int, int]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated
 
@@ -11,7 +10,7 @@ import msgspec
 import typer
 
 from cluster.pip_requirements import INSTALLED
-from cluster.quantities import NS_PER_MS, parse_duration_ns
+from cluster.quantities import NS_PER_MS
 from fencepost.basics.atomic_files import has_earlier_output, write_text
 from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.campaigns.locktest import runner
@@ -35,13 +34,13 @@ from fencepost.commands.app import (
     print_json,
     write_file,
 )
+from fencepost.commands.simulation_options import connected, duration_ns
 from fencepost.findings import accepted
 from fencepost.output import junit, markdown
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import container_fields
 from fencepost.scenario.lock_test import A_BUDGET, A_LEASE, BUDGET_NS_MIN, LEASE_MS, LEASES_MS, LockTestSpec
 from fencepost.scenario.reader import override
-from fencepost.workers import worker_pools
 
 app = typer.Typer()
 
@@ -143,7 +142,13 @@ def run_test(
     safety_only = fail_on.SAFETY in fail_on.parse(fails_on, (fail_on.ANY, fail_on.SAFETY))
     tolerance = Tolerance(safety_only, {} if accepted_file is None else accepted.load(accepted_file))
     version = INSTALLED if installed else version or None
-    spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork, budget_ns=_budget_ns(budget))
+    lease_ms = duration_ns("--lease", lease) // NS_PER_MS
+    if lease_ms not in LEASES_MS:
+        raise UserError(f"--lease: found {lease!r}; expected {A_LEASE}")
+    budget_ns = None if budget is None else duration_ns("--for", budget)
+    if budget_ns is not None and budget_ns < BUDGET_NS_MIN:
+        raise UserError(f"--for: found {budget!r}; expected {A_BUDGET}")
+    spec = LockTestSpec(thorough, lease_ms, tuple(only or ()), fork=not no_fork, budget_ns=budget_ns)
     scenario = override(adapter_scenario(adapter, spec, system, compose, hosts), version=version, seed=seed)
     scenario = container_fields.with_previous(scenario, previous)
     if previous is not None and not upgrades.is_tested(scenario):
@@ -176,35 +181,3 @@ def run_test(
         console.out(f"{summary.of(result).headline}; {late.first} came after the test had ended", highlight=False)
         raise Finished(result.exit_code or Exit.UNKNOWN)
     raise Finished(result.exit_code)
-
-
-@contextlib.contextmanager
-def connected(address: str | None) -> Iterator[worker_pools.DaskPool | None]:
-    """Yield the Dask workers at the address of `--engine`; None for this machine. Raises UserError."""
-    try:
-        engine = worker_pools.named(address)
-        pool = engine.open() if isinstance(engine, worker_pools.Dask) else None
-    except worker_pools.EngineError as problem:
-        raise UserError(f"--engine: {problem}") from None
-    with pool or contextlib.nullcontext():
-        yield pool
-
-
-def _budget_ns(text: str | None) -> int | None:
-    try:
-        budget_ns = None if text is None else parse_duration_ns(text)
-    except ValueError as problem:
-        raise UserError(f"--for: found {text!r}; expected {problem}") from None
-    if budget_ns is not None and budget_ns < BUDGET_NS_MIN:
-        raise UserError(f"--for: found {text!r}; expected {A_BUDGET}")
-    return budget_ns
-
-
-def _lease_ms(text: str) -> int:
-    try:
-        lease_ms = parse_duration_ns(text) // NS_PER_MS
-    except ValueError as problem:
-        raise UserError(f"--lease: found {text!r}; expected {problem}") from None
-    if lease_ms not in LEASES_MS:
-        raise UserError(f"--lease: found {text!r}; expected {A_LEASE}")
-    return lease_ms

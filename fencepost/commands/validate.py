@@ -13,7 +13,7 @@ from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.commands.app import EPILOG, JsonOption, print_json
 from fencepost.runs.plan_display import describe_fault, plan_lines
-from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
+from fencepost.scenario import ScenarioError, fault_plan, hosts_file, shipped, suite_file
 from fencepost.scenario.rules import likely_mistakes
 from fencepost.scenario.syntax.yaml_document import open_yaml
 
@@ -58,14 +58,10 @@ def _found(file: Path) -> dict[str, Any]:
         return {"hosts": [host.address for host in hosts_file.load(file)]}
     scenario = scenarios.load(file)
     return {
-        "faults": _faults(scenario),
+        "faults": [describe_fault(fault) for fault in fault_plan.plan(scenario)],
         "plan": plan_lines(scenario),
         "warnings": list(likely_mistakes.warnings(scenario)),
     }
-
-
-def _faults(scenario: Scenario) -> list[str]:
-    return [describe_fault(fault) for fault in fault_plan.plan(scenario)]
 
 
 def _lines(document: dict[str, Any]) -> Iterator[str]:

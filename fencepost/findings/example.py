@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import yaml
 
-import checker
 from checker.history import NEMESIS, Event
 from fencepost.basics.atomic_files import document, write_text
 from fencepost.basics.command_hints import NAME
@@ -26,7 +24,7 @@ from fencepost.results.entries import bug_entry, descriptions, explanation, node
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.stored_results import finding_of
 from fencepost.runs.results import analysis, bug_report
-from fencepost.scenario import ScenarioError, read
+from fencepost.scenario.reader import read_if_intact
 from fencepost.scenario.writer import dump_repro
 
 #: The subdirectory of a finding that has its first example, once another has replaced that.
@@ -101,16 +99,38 @@ class Example:
 
     def write(self, target: RunFolder) -> None:
         """Replace the example in a finding's directory. Raises OSError."""
-        results = {"claims": {self._violation.signature.claim: {"findings": [self._violation.evidence]}}}
-        try:
-            origin = None if self._origin is None else dump_repro(read(self._origin))
-        except ScenarioError:
-            origin = None
-        _keep(self._run, self._found, results, self._events, self._told, self._entry, target)
+        origin = None if self._origin is None else read_if_intact(self._origin)
+        self._copy_run(target)
         self._write_pages(target)
         (target.path / ORIGIN).unlink(missing_ok=True)
         if origin is not None:
-            write_text(target.path / ORIGIN, origin)
+            write_text(target.path / ORIGIN, dump_repro(origin))
+
+    def _copy_run(self, target: RunFolder) -> None:
+        """Replace the example run. The files are staged first, so that a full disk leaves the old ones intact."""
+        run, events, told = self._run, self._events, self._told
+        results = {"claims": {self._violation.signature.claim: {"findings": [self._violation.evidence]}}}
+        target.path.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as name:
+            draft = RunFolder(Path(name))
+            for file in filter(Path.is_file, (run.record, run.repro, run.versions, run.requirements, run.wire)):
+                shutil.copy(file, draft.path)
+            if run.test.exists() and draft.repro.exists():
+                _select_basic_checks(draft.repro)
+            if run.code.is_dir():
+                shutil.copytree(run.code, draft.code)
+            node_logs.copy(run, draft, told.moments)
+            bug_entry.write(draft.path, [self._entry])
+            if draft.repro.exists():  # the run's own text may be about its other violation
+                bug_report.write(draft, results, events)
+            if events:
+                history_excerpt.write(run, events, self._found, told, draft)
+            for old in (target.code, target.path / "nodes", target.path / "clients"):
+                shutil.rmtree(old, ignore_errors=True)
+            for stale in (target.record, target.history, target.wire, target.report, target.path / PICTURE):
+                stale.unlink(missing_ok=True)
+            for path in list(draft.path.iterdir()):
+                path.replace(target.path / path.name)
 
     def _write_pages(self, target: RunFolder) -> None:
         """Write the picture and the report from the whole run, which may be deleted while its finding stays."""
@@ -134,11 +154,8 @@ class Example:
 
 def has_story(folder: RunFolder) -> bool:
     """Return whether the directory's repro.yaml has been seen to reproduce its bug, as a reduced one has."""
-    try:
-        bug = read(folder.repro).reproduces
-    except ScenarioError:
-        return False
-    return bug is not None and bug.seen > 0
+    repro = read_if_intact(folder.repro)
+    return bool(repro and repro.reproduces and repro.reproduces.seen)
 
 
 def keep_first(target: RunFolder) -> None:
@@ -151,39 +168,6 @@ def keep_first(target: RunFolder) -> None:
 
 def _worth(entry: BugEntry, folder: RunFolder, *, repeatable: bool) -> tuple[int, ...]:
     return gravity(entry.claim), has_story(folder), repeatable, bool(entry.cause), bool(entry.where)
-
-
-def _keep(
-    run: RunFolder,
-    violation: checker.Finding,
-    results: Mapping[str, Any],
-    events: Sequence[Event],
-    told: explanation.Explanation,
-    entry: BugEntry,
-    target: RunFolder,
-) -> None:
-    """Replace a finding's example run. The files are staged first, so that a full disk leaves the old ones intact."""
-    target.path.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as name:
-        draft = RunFolder(Path(name))
-        for file in filter(Path.is_file, (run.record, run.repro, run.versions, run.requirements, run.wire)):
-            shutil.copy(file, draft.path)
-        if run.test.exists() and draft.repro.exists():
-            _select_basic_checks(draft.repro)
-        if run.code.is_dir():
-            shutil.copytree(run.code, draft.code)
-        node_logs.copy(run, draft, told.moments)
-        bug_entry.write(draft.path, [entry])
-        if draft.repro.exists():  # the run's own text may be about its other violation
-            bug_report.write(draft, results, events)
-        if events:
-            history_excerpt.write(run, events, violation, told, draft)
-        for old in (target.code, target.path / "nodes", target.path / "clients"):
-            shutil.rmtree(old, ignore_errors=True)
-        for file in (target.record, target.history, target.wire, target.report, target.path / PICTURE):  # may be stale
-            file.unlink(missing_ok=True)
-        for path in list(draft.path.iterdir()):
-            path.replace(target.path / path.name)
 
 
 def _select_basic_checks(repro: Path) -> None:

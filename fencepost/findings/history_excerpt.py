@@ -33,7 +33,7 @@ def write(
     history and the nodes' logs.
     """
     with contextlib.suppress(HistoryError, ScenarioError, UserError):
-        stored = StoredRun.of(run)
+        stored = StoredRun(run)
         rules = stored.planned_rules
         for part in _candidates(events, told):
             results = stored.judge(checker.History.of(part), rules)

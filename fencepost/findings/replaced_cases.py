@@ -6,32 +6,28 @@ missing because a seed did not draw it, or because time ran out. Only the traced
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
+from fencepost.results.lock_test import LockTestResult, State
 from fencepost.scenario.lock_test import request_slug
 
 COMBINED = "combined."
 _WOKEN = "woken-"
-#: The stored states of a case that passed.
-_PASSED = ("held", "not promised")
 
 
-def is_replaced(name: str, test: Mapping[str, Any]) -> bool:
-    """Return whether the case's request is gone, and the call's present cases have run. `test` is a `test.json`.
+def is_replaced(name: str, test: LockTestResult) -> bool:
+    """Return whether the case's request is gone, and the call's present cases have run.
 
     One of those must have passed, since a skipped or undecided case is no evidence.
     """
-    titles = {case["name"]: case["title"] for case in test["cases"]}
-    not_run = [case for names in test.get("left_out", {}).values() for case in names]
+    titles = {case.name: case.title for case in test.cases}
+    not_run = [case for names in test.left_out.values() for case in names]
     aim = _aim(name)
     # `acquire` is also the start of `acquire-expired`.
     call = max((one for one in (*titles, *not_run) if f"{aim}-".startswith(f"{one}-")), key=len, default=aim)
-    requests = test.get("protocol", {}).get(titles.get(call))
+    requests = test.protocol.get(titles.get(call, ""))
     if call == aim or not requests:
         return False
     present = {f"{call}-{woken}{request_slug(request)}" for request in requests for woken in ("", _WOKEN)}
-    passed = (case["name"] for case in test["cases"] if case["state"] in _PASSED)
+    passed = (case.name for case in test.cases if case.state in (State.HELD, State.NOT_PROMISED))
     has_run = not present.isdisjoint(map(_aim, passed)) and present.isdisjoint(map(_aim, not_run))
     return aim not in present and has_run
 

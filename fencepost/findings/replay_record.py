@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.evidence import Evidence
-from fencepost.scenario import Scenario, ScenarioError, read
+from fencepost.scenario import Scenario
+from fencepost.scenario.reader import read_if_intact
 from fencepost.scenario.writer import to_plain
 
 #: The fields of a scenario file that decide how often it shows a bug.
@@ -50,11 +51,8 @@ def story_id(story: Scenario) -> str:
 
 def story_of(run: RunFolder) -> str:
     """Return the `story_id` of a stored run; empty if it has no steps."""
-    try:
-        scenario = read(run.scenario)
-    except ScenarioError:
-        return ""
-    return story_id(scenario) if scenario.workload.steps else ""
+    scenario = read_if_intact(run.scenario)
+    return story_id(scenario) if scenario and scenario.workload.steps else ""
 
 
 def added(record: Sequence[Tally], tally: Tally) -> tuple[Tally, ...]:

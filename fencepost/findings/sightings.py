@@ -15,7 +15,6 @@ from checker.claims.catalog import rank
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import proves_itself, worst_first
 from cluster.code_identity import build_digests, without_aliases
-from fencepost import scenario as scenarios
 from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import accepted, replay_record
@@ -28,6 +27,7 @@ from fencepost.runs.provenance import containers
 from fencepost.runs.results import stored_bugs
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario.reader import read_if_intact
 
 COMMIT_DIGITS = 12
 #: In the `run` section of a replay's results: the ID of the finding that it replays.
@@ -170,6 +170,26 @@ class Sighting:
         return None
 
 
+@dataclass(frozen=True, slots=True)
+class Replayed:
+    """`run` is the run that reproduced the bug, or else the last. `reason` says why it neither failed nor passed."""
+
+    run: Sighting | None = None
+    reproduced: bool = False
+    passed: bool = False
+    reason: str = ""
+    #: Whether the scenario no longer tests what the bug violates.
+    withdrawn: bool = False
+    #: Whether any run that shows the bug is a better example: this one is outdated, or may be unable to show it.
+    is_unfit: bool = False
+    #: If it passed: its clean runs, and the rate that they rule out.
+    proof: str = ""
+
+    def fixes(self, finding: Finding) -> bool:
+        """Return whether the replay passed on code that has never shown the bug."""
+        return self.passed and self.run is not None and not self.run.has_code_that_showed(finding)
+
+
 def have_same_code(first: RunFolder, second: RunFolder) -> bool:
     """Return whether two runs are known to have tested the same code with the same settings."""
 
@@ -185,10 +205,8 @@ def _settings(run: RunFolder) -> str:
     """Return a digest of what can fix a bug without changing the build, such as a container's environment."""
     commit = commit_of(run) if containers.mounts_unknown_code(run) else None
     packages = sorted((run.section("library").get("packages") or {}).items())
-    mutant = None
-    with contextlib.suppress(scenarios.ScenarioError):
-        mutant = scenarios.read(run.repro).mutant
-    parts = containers.settings(run), commit, packages, mutant
+    repro = read_if_intact(run.repro)
+    parts = containers.settings(run), commit, packages, repro and repro.mutant
     return hashlib.sha256(repr(parts).encode()).hexdigest()[:12]
 
 

@@ -29,7 +29,6 @@ from typing import NamedTuple
 
 from checker.claims import asserted
 from checker.history import Event
-from fencepost import scenario as scenarios
 from fencepost.basics.atomic_files import write_json, write_text
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import accepted, passed_stories, replay_record
@@ -37,8 +36,7 @@ from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
 from fencepost.findings.finding import Finding, State, SuiteRunCounts
 from fencepost.findings.replay_record import Tally
-from fencepost.findings.replayed import Replayed
-from fencepost.findings.sightings import REPLAY, Sighting, commit_of
+from fencepost.findings.sightings import REPLAY, Replayed, Sighting, commit_of
 from fencepost.results.bugs import expectations, own_steps
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.same_bug import gravity
@@ -46,6 +44,7 @@ from fencepost.results.bugs.signature import Signature
 from fencepost.results.entries.bug_entry import escaped
 from fencepost.runs.results import bug_report, stored_bugs
 from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario.reader import read_if_intact
 
 FILE = "finding.json"
 TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
@@ -159,9 +158,8 @@ def update(
     seen = [shown for sighting in sightings for shown in sighting.seen()]
     stamp = SuiteRunCounts(time, 0, 0, suite=suite, provisional=provisional)
     with _locked(folder, create=bool(seen)):
-        return _Night(folder, sightings, replays or {}, stamp, whole=whole or not provisional).update(
-            seen, announce=announce
-        )
+        night = _Night(folder, sightings, defaultdict(Replayed, replays or {}), stamp, whole or not provisional)
+        return night.update(seen, announce=announce)
 
 
 @contextlib.contextmanager
@@ -180,26 +178,19 @@ def _locked(folder: Path, *, create: bool) -> Iterator[None]:
         yield
 
 
+@dataclass
 class _Night:
-    """One update of the findings. `stamp` has the fields that the counts of all findings share."""
+    """One update of the findings. `_stamp` has the fields that the counts of all findings share."""
 
-    def __init__(
-        self,
-        folder: Path,
-        sightings: Sequence[Sighting],
-        replays: Mapping[str, Replayed],
-        stamp: SuiteRunCounts,
-        *,
-        whole: bool,
-    ) -> None:
-        self._whole = whole
-        self._folder = folder
-        self._sightings = sightings
-        self._replays = defaultdict(Replayed, replays)
-        self._stamp = stamp
-        self._stored = {
-            finding.id: _migrated(_by_content(finding, folder), folder, sightings) for finding in load(folder)
-        }
+    _folder: Path
+    _sightings: Sequence[Sighting]
+    _replays: defaultdict[str, Replayed]
+    _stamp: SuiteRunCounts
+    _whole: bool
+
+    def __post_init__(self) -> None:
+        stored = (_by_content(finding, self._folder) for finding in load(self._folder))
+        self._stored = {finding.id: _migrated(finding, self._folder, self._sightings) for finding in stored}
 
     def update(self, seen: Sequence[Seen], *, announce: bool) -> Update:
         stored = list(self._stored.values())
@@ -441,10 +432,6 @@ def _file(result: Update, seen: Sequence[Seen], passed: Sequence[str]) -> dict[s
     return filed
 
 
-def _faults(violation: Bug) -> int:
-    return len(violation.signature.faults)
-
-
 def _with_causes(finding: Finding, violations: Sequence[Bug]) -> tuple[Finding, tuple[str, ...]]:
     """Return the finding with what its latest violations say about IDs, and the narrower IDs that they showed."""
     if not violations:
@@ -457,7 +444,7 @@ def _with_causes(finding: Finding, violations: Sequence[Bug]) -> tuple[Finding, 
         return replace(finding, former_ids=former_ids or finding.former_ids), ()
     narrower: list[Signature] = list(finding.narrower)
     causes = []
-    for violation in sorted(violations, key=_faults):
+    for violation in sorted(violations, key=lambda violation: len(violation.signature.faults)):
         cause = next((one for one in narrower if one.covers(violation.signature)), None)
         if cause is None and not violation.repeat:
             narrower.append(cause := violation.signature)
@@ -484,11 +471,8 @@ def _by_content(finding: Finding, folder: Path) -> Finding:
     """
     if finding.signature.claim != asserted.CLAIM or finding.expectation:
         return finding
-    try:
-        steps = scenarios.read(RunFolder(folder / finding.id).repro).workload.steps
-    except scenarios.ScenarioError:
-        return finding
-    if (content := expectations.by_name(steps).get(finding.own_step)) is None:
+    repro = read_if_intact(RunFolder(folder / finding.id).repro)
+    if repro is None or (content := expectations.by_name(repro.workload.steps).get(finding.own_step)) is None:
         return finding
     signature = finding.signature
     _, by_name, story = signature.situation.partition(f"{own_steps.phrase(finding.own_step)} of ")
@@ -506,10 +490,8 @@ def _migrated(finding: Finding, folder: Path, sightings: Sequence[Sighting]) -> 
     stored = RunFolder(folder / finding.id)
     if finding.signature.library or stored.versions.exists():
         return finding
-    try:
-        adapter = scenarios.read(stored.repro).library
-    except scenarios.ScenarioError:
-        adapter = None
+    repro = read_if_intact(stored.repro)
+    adapter = repro and repro.library
     for one in sightings:
         if library := one.lock[1]:
             name = one.run.section("library").get("name")

@@ -15,29 +15,14 @@ class ChanceTable:
     """It has no `rows` if chances were not counted."""
 
     def __init__(self, chances: Chances) -> None:
-        self._faults = by_row(chances)
-        faults = self._faults.values()
-        self._columns = [name for name in GUARANTEES if any(name in fault.guarantees for fault in faults)]
-
-    @property
-    def headings(self) -> list[str]:
-        return ["chances", *self._columns]
-
-    @property
-    def rows(self) -> list[list[str]]:
-        rows = [
-            [row_label(name), *(_cell(fault, column) for column in self._columns)]
-            for name, fault in self._faults.items()
-        ]
-        return rows if self._columns else []
-
-    @property
-    def notes(self) -> list[str]:
-        counts = (count for fault in self._faults.values() for count in fault.guarantees.values())
-        legend = ["A chance is a call across a fault whose wrong answer would have been reported."]
-        if any(count.blind for count in counts):
-            legend.append("Blind calls are further ones, whose wrong answer would have been exempt.")
-        return legend
+        faults = by_row(chances)
+        columns = [name for name in GUARANTEES if any(name in fault.guarantees for fault in faults.values())]
+        rows = [[row_label(name), *(_cell(fault, column) for column in columns)] for name, fault in faults.items()]
+        self.headings = ["chances", *columns]
+        self.rows = rows if columns else []
+        self.notes = ["A chance is a call across a fault whose wrong answer would have been reported."]
+        if any(count.blind for fault in faults.values() for count in fault.guarantees.values()):
+            self.notes.append("Blind calls are further ones, whose wrong answer would have been exempt.")
 
 
 def aligned(rows: Sequence[Sequence[str]]) -> list[str]:

@@ -257,6 +257,14 @@ def read(path: Path) -> Scenario:
     return _with_node_count(scenario)
 
 
+def read_if_intact(path: Path) -> Scenario | None:
+    """Return `read` of a stored scenario; None if the file is missing or damaged."""
+    try:
+        return read(path)
+    except ScenarioError:
+        return None
+
+
 def _read(path: Path) -> tuple[Scenario, Document]:
     root = open_yaml(path, "a scenario")
     if root.has_field("scenarios"):

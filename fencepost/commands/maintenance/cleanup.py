@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
-import docker
 import msgspec
 
 from cluster.errors import PlaceError
@@ -28,10 +27,16 @@ Notify = Callable[[str], object]
 class Report:
     """The resources that were removed, kept or not removable, and the faults that were healed."""
 
+    say: Notify
     removed: list[str] = field(default_factory=list)
     kept: list[str] = field(default_factory=list)
     failed: list[str] = field(default_factory=list)
     healed: list[str] = field(default_factory=list)
+
+    def add(self, outcome: Literal["removed", "kept", "failed"], what: str, why: str = "") -> None:
+        """Record and announce what became of a resource."""
+        getattr(self, outcome).append(what)
+        self.say(f"{outcome:<12}{what}{why}")
 
     @property
     def exit(self) -> Exit:
@@ -61,16 +66,16 @@ def heal(path: Path, say: Notify) -> Report:
                 f"{path}: the run is still alive (process {harness.pid}) and heals its own faults;"
                 " end it with Ctrl-C or SIGTERM"
             )
-    report = Report()
+    report = Report(say)
     faults = _unfinished(folder)
     for fault in faults:
         say(f"open        {_describe(fault)}")
     for leftover in theirs:
-        _remove(leftover, report, say)
+        _remove(leftover, report)
     if without_docker is not None and folder.recorded().get("place") == "docker":
-        _fail(report, say, without_docker)
+        report.add("failed", without_docker)
     if not report.failed:
-        _close(folder, faults, report, say)
+        _close(folder, faults, report)
     if not theirs and not faults and not report.failed:
         say("nothing was left to heal")
     return report
@@ -82,71 +87,58 @@ def clean(say: Notify, *, everything: bool = False, images: bool = False, hosts:
     `everything` also removes resources whose run is alive or cannot be checked. `images` also removes outdated node
     images. The SSH hosts in `hosts` are cleaned too, including leftovers of runs that other machines started.
     """
-    report = Report()
+    report = Report(say)
     found, without_docker = leftovers.find()
-    _remove_dead(found, report, say, everything)
+    _remove_dead(found, report, everything)
     if hosts:
         # Search the hosts second, when the leftovers that are also recorded locally are gone.
         there, problems = leftovers.find_on(hosts)
         for problem in problems:
-            _fail(report, say, problem)
-        _remove_dead(there, report, say, everything)
+            report.add("failed", problem)
+        _remove_dead(there, report, everything)
     if without_docker is not None:
         say(f"docker      {without_docker}")
     elif images:
-        _remove_images(report, say)
+        _remove_images(report)
     if not (report.removed or report.kept or report.failed):
         say("nothing was left to remove")
     return report
 
 
-def _remove_dead(found: Iterable[Leftover], report: Report, say: Notify, everything: bool) -> None:
+def _remove_dead(found: Iterable[Leftover], report: Report, everything: bool) -> None:
     for leftover in found:
         alive = leftover.alive()
         if alive is False or everything:
-            _remove(leftover, report, say)
+            _remove(leftover, report)
         elif leftover.describe() not in report.kept:
             why = "its run may still be alive elsewhere" if alive is None else "its run is still alive"
-            report.kept.append(leftover.describe())
-            say(f"kept        {leftover.describe()}: {why} (--all removes it)")
+            report.add("kept", leftover.describe(), f": {why} (--all removes it)")
 
 
-def _remove(leftover: Leftover, report: Report, say: Notify) -> None:
+def _remove(leftover: Leftover, report: Report) -> None:
     try:
         unsaved = leftover.remove()
     except PlaceError as problem:
-        _fail(report, say, f"{leftover.describe()}: {problem}")
+        report.add("failed", f"{leftover.describe()}: {problem}")
         return
-    report.removed.append(leftover.describe())
-    say(f"removed     {leftover.describe()}")
+    report.add("removed", leftover.describe())
     for lost in unsaved:
-        say(f"lost        {lost}")
+        report.say(f"lost        {lost}")
 
 
-def _remove_images(report: Report, say: Notify) -> None:
+def _remove_images(report: Report) -> None:
     try:
         client = docker_engine.connect()
         for image in image_build.outdated(client):
-            _remove_image(client, image, report, say)
+            try:
+                with docker_engine.explained(f"the image {image}"):
+                    client.images.remove(image)
+            except PlaceError as problem:
+                report.add("kept", str(problem))
+            else:
+                report.add("removed", f"the image {image}")
     except PlaceError as problem:
-        _fail(report, say, str(problem))
-
-
-def _remove_image(client: docker.DockerClient, image: str, report: Report, say: Notify) -> None:
-    try:
-        with docker_engine.explained(f"the image {image}"):
-            client.images.remove(image)
-    except PlaceError as problem:
-        report.kept.append(str(problem))
-        say(f"kept        {problem}")
-    else:
-        report.removed.append(f"the image {image}")
-        say(f"removed     the image {image}")
-
-
-def _fail(report: Report, say: Notify, problem: str) -> None:
-    report.failed.append(problem)
-    say(f"failed      {problem}")
+        report.add("failed", str(problem))
 
 
 def _unfinished(folder: RunFolder) -> Sequence[Entry]:
@@ -158,7 +150,7 @@ def _unfinished(folder: RunFolder) -> Sequence[Entry]:
         raise UserError(f"{folder.ledger}: the record of faults cannot be read: {problem}") from problem
 
 
-def _close(folder: RunFolder, faults: Sequence[Entry], report: Report, say: Notify) -> None:
+def _close(folder: RunFolder, faults: Sequence[Entry], report: Report) -> None:
     """Record the faults as healed in the ledger, now that the resources they affected are gone."""
     if not faults:
         return
@@ -167,7 +159,7 @@ def _close(folder: RunFolder, faults: Sequence[Entry], report: Report, say: Noti
         for fault in faults:
             ledger.write(msgspec.structs.replace(fault, action="healed", targets=(), detail={}))
             report.healed.append(fault.fault)
-            say(f"healed      {_describe(fault)}")
+            report.say(f"healed      {_describe(fault)}")
     finally:
         ledger.close()
 

@@ -23,6 +23,7 @@ from rich.console import Console
 from rich.text import Text
 
 import workloads
+from checker.grouping import grouped
 from cluster import systems
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
@@ -104,31 +105,26 @@ class Report:
         }
 
     def print_on(self, console: Console) -> None:
+        def row(label: str, text: str | Text) -> None:
+            console.print(Text.assemble((f"{label:<13}", "bold"), text), soft_wrap=True)
+
         for check in self.checks:
             sign, style = ("yes", "green") if check.ok else ("no", "yellow")
-            line = Text.assemble((f"{check.name:<13}", "bold"), (f"{sign:<5}", style), check.says)
+            line = Text.assemble((f"{sign:<5}", style), check.says)
             if not check.ok:
                 # Keep the remedy off the last line of a multi-line message, which is a command to copy.
                 line.append("\n" if "\n" in check.says else " ")
                 line.append(f"({check.use}; {check.remedy})", "dim")
-            console.print(line, soft_wrap=True)
+            row(check.name, line)
         for place, lacking in self.closed.items():
-            summary = f"no node can run at {place}: see the failed check of {' and '.join(lacking)}"
-            console.print(Text.assemble((f"{'places':<13}", "bold"), summary), soft_wrap=True)
+            row("places", f"no node can run at {place}: see the failed check of {' and '.join(lacking)}")
         for place, faults in self.impossible.items():
-            reasons: dict[str, list[str]] = {}
-            for fault, why in faults.items():
-                reasons.setdefault(why, []).append(fault)
-            summary = (
-                "; ".join(f"not {', '.join(names)} ({why})" for why, names in reasons.items()) or "all are supported"
-            )
-            console.print(Text.assemble((f"{'faults':<13}", "bold"), f"at {place}: {summary}"), soft_wrap=True)
+            lacks = (f"not {', '.join(names)} ({why})" for why, names in grouped(faults, faults.get).items())
+            row("faults", f"at {place}: {'; '.join(lacks) or 'all are supported'}")
         if not self.unable:
             console.print(f"scenarios    all {self.scenarios} shipped scenarios can run here", highlight=False)
         for name, why in self.unable.items():
-            console.print(
-                Text.assemble((f"{'scenarios':<13}", "bold"), f"{name} can't run here: {why}"), soft_wrap=True
-            )
+            row("scenarios", f"{name} can't run here: {why}")
 
 
 def examine(hosts: Sequence[Host] = (), *, accept_new_host_keys: bool = False, store: Path = Path("store")) -> Report:

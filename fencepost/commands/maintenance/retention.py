@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from itertools import product
 from pathlib import Path
 
 from cluster.places import leftovers
@@ -26,10 +27,9 @@ from fencepost.results.entries import bug_entry
 from fencepost.results.stored_results import read_ending
 from fencepost.runs.results import stored_bugs
 from fencepost.runs.results.stored_run import RunState, StoredRun
-from fencepost.runs.store import scratch
 from fencepost.runs.store.index import Run
-from fencepost.runs.store.layout import STAMP
-from fencepost.scenario import ScenarioError, read
+from fencepost.runs.store.layout import SCRATCH, STAMP
+from fencepost.scenario.reader import read_if_intact
 
 #: A run on another machine counts as killed once it has written nothing for this long.
 SILENCE = timedelta(days=1)
@@ -74,7 +74,9 @@ def select(store: Path, runs: Sequence[Run], findings: Path, keep: int, age: tim
         cases = StoredRun(RunFolder(store / run.folder)).cases
         selection.others += [case.folder.path for case in cases if not case.violated]
     selection.others += _trials(store, {store / run.folder for run in runs}, now - age)
-    selection.others += (folder for folder in scratch.folders(store) if _is_abandoned(folder, now - age))
+    for parent, prefix in product(("", "*/*/"), SCRATCH):
+        scratch = sorted(store.glob(f"{parent}{prefix}*/"))
+        selection.others += (folder for folder in scratch if _is_abandoned(folder, now - age))
     selection.others += _journals(store, keep, now - age)
     return selection
 
@@ -125,10 +127,8 @@ def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
 
 def _replays_a_finding(run: RunFolder, known: Sequence[Finding]) -> bool:
     """Return whether the run is a replay that showed only what the findings of its lock show. It has its own IDs."""
-    try:
-        is_replay = read(run.scenario).reproduces is not None or has_story(run)
-    except ScenarioError:
-        return False
+    scenario = read_if_intact(run.scenario)
+    is_replay = scenario is not None and (scenario.reproduces is not None or has_story(run))
     own = (finding for finding in known if (finding.signature.system, finding.signature.library) == lock_of(run))
     shown = {(entry.claim, entry.diagnosis) for entry in bug_entry.read(run.path)}
     return is_replay and bool(shown) and shown <= {(finding.shown.claim, finding.shown.diagnosis) for finding in own}

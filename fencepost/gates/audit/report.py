@@ -26,7 +26,7 @@ from fencepost.output.report.picture_svg import Drawn
 from fencepost.output.summary import Summary, Table
 from fencepost.results.bugs import same_bug
 from fencepost.results.bugs.bug import Bug
-from fencepost.runs.results import stored_bugs, stored_picture
+from fencepost.runs.results import stored_bugs
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
 PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"
@@ -155,7 +155,7 @@ def _with_replay(bug: Bug, replay: str) -> Bug:
 
 
 def _picture(bug: Bug) -> Drawn | None:
-    return stored_picture.of(bug.entry, RunFolder(bug.folder)) if bug.entry.is_current else None
+    return stored_bugs.picture_of(bug) if bug.entry.is_current else None
 
 
 def statement_subjects(subject: Subject, *, tied: bool) -> list[dict[str, Any]]:

@@ -35,7 +35,7 @@ from fencepost.gates.suites.planning import Plan
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.store import index, server_data
-from fencepost.scenario import Scenario, ScenarioError, release_artefacts
+from fencepost.scenario import Scenario, release_artefacts
 from fencepost.scenario.suite_file import SuiteEntry
 
 
@@ -62,7 +62,7 @@ def run(
     subject, reference = release_artefacts.identify(artefact)
     before = None if baseline is None else Baseline(baseline)
     planned = _with_subject(suite.collect(paths, seed, hosts=hosts), reference, previous)
-    scenarios = _scenarios(planned)
+    scenarios = [(planned[place], scenario) for place, scenario in suite.scenarios_of(planned).items()]
     if previous is not None:
         _check_upgrade(scenarios, previous)
     real = [scenario for entry, scenario in scenarios if not entry.planted]
@@ -79,7 +79,8 @@ def run(
     (store / "latest").unlink(missing_ok=True)
     if not keep_data:
         server_data.discard_in_store(store)
-    runs = _audited(entries, subject, scenarios)
+    planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
+    runs = [AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries]
     table = table_of(runs)
     shortfalls = _shortfalls(table, after, before) if before else ()
     in_no_run = untested.in_no_run(real, [run.entry for run in runs if not run.planted], table)
@@ -134,13 +135,6 @@ def _create_store(out: Path) -> Path:
     return store
 
 
-def _audited(
-    entries: Sequence[Entry], subject: Subject, scenarios: Sequence[tuple[SuiteEntry, Scenario]]
-) -> list[AuditedRun]:
-    planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
-    return [AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries]
-
-
 def _shortfalls(table: FaultTable, runs: Sequence[index.Run], baseline: Baseline) -> list[str]:
     scenarios = (f"the scenario {name} did not run" for name in baseline.left_out(runs))
     return [*Overview(table, baseline.table).shortfalls(), *scenarios]
@@ -159,14 +153,6 @@ def _write(audit: Audit, out: Path, runs: Sequence[index.Run], key: Path | None)
     return audit
 
 
-def _scenarios(planned: Sequence[SuiteEntry]) -> list[tuple[SuiteEntry, Scenario]]:
-    found = []
-    for one in dict.fromkeys(replace(one, seed=None) for one in planned):
-        with contextlib.suppress(ScenarioError):  # its run reports the error
-            found.append((one, one.load()))
-    return found
-
-
 def _as_built(subject: Subject, entries: Sequence[Entry]) -> Subject:
     """If the subject is a project folder, return the package that the runs built from it; otherwise the subject."""
     runs = (RunFolder(entry.folder) for entry in entries if entry.folder is not None and subject.kind == "folder")
@@ -178,6 +164,6 @@ def _certify(run: RunFolder) -> None:
 
     For the other verdicts, `audit verify` relies on running the checker again.
     """
-    with contextlib.suppress(HistoryError, UserError):
+    with contextlib.suppress(HistoryError, OSError, UserError):
         stored = StoredRun(run)
         certificates.write(run.history, run.path / checksums.PROOF, stored.judge(), stored.options)

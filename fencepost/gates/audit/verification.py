@@ -6,9 +6,8 @@ No code stored in the audit is run. Only the signature shows that the histories 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -34,6 +33,7 @@ from fencepost.gates.suites import sanity_checks
 from fencepost.gates.suites.entry_runner import entry_of
 from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.results.of_test import judged
+from fencepost.results.stored_results import read_ending
 from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
@@ -41,9 +41,6 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.store import index
 from fencepost.scenario import ScenarioError, release_artefacts
 from workloads.script_thread_mapping import STEP
-
-#: Returns the results of a stored run, given the name under which it is reported.
-_Judge = Callable[[StoredRun, str], checker.Results]
 
 
 class _Resource(msgspec.Struct):
@@ -98,6 +95,7 @@ class Verification:
     facts: list[tuple[str, str]] = field(default_factory=list)
     signed: bool = False
     certified: int = 0
+    has_earlier_rules: bool = False
     #: Why the given artefact is not the audited one.
     mismatch: str | None = None
     #: The stated result, but WARNED for a pass that the current rules do not support.
@@ -157,8 +155,8 @@ def unsupported_subjects(digests: Sequence[str | None], ran: Iterable[Subject]) 
 def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     store, stated, subject = folder / audit_folder.RUNS, statement.predicate, statement.subject[0]
     runs = index.runs(store, keep=False)
-    judge = partial(_judged, found=found, is_earlier=stated.fault_rules < RULES)
-    entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, judge, found) for run in runs}
+    found.has_earlier_rules = stated.fault_rules < RULES
+    entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, found) for run in runs}
     tied = (one for run in runs for one in RunFolder(store / run.folder).components())
     found.problems += unsupported_subjects([one.digest.get("sha256") for one in statement.subject], tied)
     found.facts += [("what ran", label) for label in sorted({run.label for run in runs if run.label})]
@@ -279,33 +277,32 @@ def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[s
     return PASSED if complete and not (stated.warned_tests or stated.failed_tests or stated.distrust) else WARNED
 
 
-def _judged(run: StoredRun, name: str, *, found: Verification, is_earlier: bool) -> checker.Results:
+def _judged(run: StoredRun, name: str, found: Verification) -> checker.Results:
     """Check a history again. In an earlier release's audit, what only today's rules find is a note in `found`."""
     checked = run.judge()
-    if not is_earlier or run.results is None:
-        return checked
-    checked, notes = changed_rules.as_released(checked, run.results)
-    found.facts += [("note", f"{name}: {note}") for note in notes]
+    if found.has_earlier_rules and run.results is not None:
+        checked, notes = changed_rules.as_released(checked, run.results)
+        found.facts += [("note", f"{name}: {note}") for note in notes]
+    _compare_chances(run, checked, name, found)
     return checked
 
 
-def _recheck(run: RunFolder, name: str, judge: _Judge, found: Verification) -> Entry:
+def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
     """Check a run's history again, and return the run's result.
 
     The stored results are trusted only for whether the harness failed or the run was interrupted.
     """
     results = document(run.results)
-    recorded: dict[str, Any] = about if isinstance(about := results.get("run"), dict) else {}
+    recorded = read_ending(run)
     if (recorded.get("failure") and recorded.get("exit_code") != Exit.VIOLATED) or not results.get("claims"):
         located = {"run": {"folder": str(run.path)}} if results else None
         return Entry(run.scenario, name, Status.HARNESS, results=located)
     try:
         if (test := read_test(run.path)) is not None:
-            status = _recheck_test(run, test, name, judge, found)
+            status = _recheck_test(run, test, name, found)
             return Entry(run.scenario, name, status, results={"run": {"folder": str(run.path)}})
         stored = StoredRun(run)
-        scenario, checked = stored.scenario, judge(stored, name)
-        _compare_chances(stored, checked, name, found)
+        scenario, checked = stored.scenario, _judged(stored, name, found)
         for claim, verdict in _proved(run).items():
             found.certified += 1
             again = checked.claims[claim].verdict if claim in checked.claims else None
@@ -345,7 +342,7 @@ def _has_symptom(case: RunFolder, checked: checker.Results, claim: str) -> bool:
     return claim == availability.CLAIM and any(call.outcome != "ok" for call in steps)
 
 
-def _recheck_test(run: RunFolder, test: LockTestResult, name: str, judge: _Judge, found: Verification) -> Status:
+def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verification) -> Status:
     """Check each case of a `fencepost test` again, and return the status of the whole test.
 
     Each verdict that differs from the stored one is recorded in `found`, the result of the verification.
@@ -354,8 +351,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, judge: _Judge
         if case.folder is None or case.state is State.ERROR:
             continue
         stored = RunFolder(run.path / case.folder)
-        checked = judge(StoredRun(stored), f"{name}: {case.name}")
-        _compare_chances(StoredRun(stored), checked, f"{name}: {case.name}", found)
+        checked = _judged(StoredRun(stored), f"{name}: {case.name}", found)
         for claim in sorted({*case.guarantees, *checked.violated}):
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)
             verdict = checked.claims[claim].verdict if claim in checked.claims else None

@@ -15,7 +15,8 @@ from cluster import pip_requirements
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.lock_test import State, read_test
 from fencepost.runs.store import index
-from fencepost.scenario import Scenario, ScenarioError, adapters, load, read
+from fencepost.scenario import Scenario, adapters, load, read
+from fencepost.scenario.reader import read_if_intact
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+")
 _STARVED = re.compile(r"too busy during (\d+)")
@@ -115,12 +116,9 @@ def _same(folder: RunFolder, scenario: Scenario) -> bool:
 
     The library's version may differ.
     """
-    try:
-        ran = read(folder.scenario)
-    except ScenarioError:
-        return False
+    ran = read_if_intact(folder.scenario)
     fields = ("library", "nodes", "workload", "nemesis", "checks", "expect")
-    return all(getattr(ran, field) == getattr(scenario, field) for field in fields)
+    return ran is not None and all(getattr(ran, field) == getattr(scenario, field) for field in fields)
 
 
 def _versions(folder: RunFolder, adapter: str | None) -> Versions:

@@ -16,17 +16,14 @@ from fencepost.basics.terminal_escaping import indented
 
 
 def write(history: Path, path: Path, results: checker.Results, options: checker.Options) -> Certificate:
-    """Write proofs of the verdicts. Raises HistoryError, and UserError if none can be proved."""
+    """Write proofs of the verdicts. Raises HistoryError, OSError, and UserError if none can be proved."""
     from checker.certificates import write as certificates  # imports NumPy, which `verify` does not need
 
     certificate = certificates.certify(history, results, options)
     if not certificate.proofs:
         reasons = "; ".join(f"{claim}: {why}" for claim, why in certificate.unproved.items())
         raise UserError(f"--certificate: none of the verdicts can be proved ({reasons})")
-    try:
-        certificates.write(path, certificate)
-    except OSError as problem:
-        raise UserError(f"{path}: cannot be written: {problem.strerror or problem}") from None
+    certificates.write(path, certificate)
     return certificate
 
 

@@ -60,9 +60,35 @@ def request(
     )
     if not path.is_dir():
         return found
-    from fencepost.gates.histories import options_from_run
+    return _with_run_options(found, claims, own_error=clock_error is not None, settle=settle)
 
-    return options_from_run.with_run_options(found, claims, own_error=clock_error is not None, settle=settle)
+
+def _with_run_options(request: Request, claims: Sequence[str] | None, *, own_error: bool, settle: bool) -> Request:
+    """Return `request` with the history, claims and options of the run directory `request.path`. Raises UserError.
+
+    `claims`, if given, replace the run's claims. With `own_error`, the request's clock error replaces the run's. If
+    `settle` is False, the nodes' logs are not used to resolve operations of unknown outcome.
+    """
+    from fencepost.runs.results.stored_run import StoredRun
+
+    run = StoredRun(RunFolder(request.path))
+    request = msgspec.structs.replace(request, path=run.folder.history, cut_short=run.cut_short)
+    if not run.has_rules:
+        return request
+    options = run.options
+    warnings: tuple[str, ...] = ()
+    if request.options.tokens_span_keys:
+        options = replace(options, tokens_span_keys=True)
+    elif run.tokens_span_keys is None:
+        warnings = (
+            f"it is unknown whether the tokens of {run.scenario.system} increase across keys, so fencing is checked "
+            "per key (use --tokens-span-keys if they do)",
+        )
+    if own_error:
+        options = replace(options, clock_error=request.options.clock_error)
+    if not settle:
+        options = replace(options, settle=False)
+    return msgspec.structs.replace(request, claims=claims or run.claims, options=options, run=run, warnings=warnings)
 
 
 def validate(claims: Sequence[str] | None, engine: str, jobs: int) -> None:
@@ -71,8 +97,7 @@ def validate(claims: Sequence[str] | None, engine: str, jobs: int) -> None:
         raise UserError(f"--claims is empty; expected some of {', '.join(checker.CLAIMS)}")
     if jobs < 0:
         raise UserError(f"--jobs: found {jobs}; expected a number of processes, or 0 to choose automatically")
-    if engine not in set(checker.Engine):
-        raise UserError(f"--engine: found {engine!r}; expected one of {', '.join(checker.Engine)}")
+    external_formats.choice("--engine", engine, checker.Engine)
 
 
 def _refuse_lock_test(path: Path) -> None:
@@ -137,25 +162,19 @@ def _history(request: Request, events: Sequence[Event]) -> checker.History:
     return checker.read(request.path)
 
 
-def write_parts(results: checker.Results, request: Request, events: Sequence[Event], folder: Path) -> list[Path]:
-    """Write the smallest invalid sub-history of each `linearizable` finding, and return the paths. Raises UserError."""
+def write_parts(results: checker.Results, request: Request, events: Sequence[Event], folder: Path) -> Iterator[str]:
+    """Write the smallest invalid sub-history of each `linearizable` finding, and yield its line. Raises OSError."""
 
     history = _history(request, events)
     results = minimal_counterexample.with_parts(results, history, request.options)
     judged = minimal_counterexample.judged_history(history, request.options)
     findings = results.claims["linearizable"].findings if "linearizable" in results.claims else ()
-    written = []
-    try:
-        folder.mkdir(parents=True, exist_ok=True)
-        for number, finding in enumerate(findings, 1):
-            part = minimal_counterexample.of_finding(finding, judged)
-            if part:
-                path = folder / f"linearizable-{number}.jsonl"
-                path.write_bytes(msgspec.json.Encoder().encode_lines(part))
-                written.append(path)
-    except OSError as problem:
-        raise UserError(f"{folder}: cannot be written: {problem.strerror or problem}") from None
-    return written
+    folder.mkdir(parents=True, exist_ok=True)
+    for number, finding in enumerate(findings, 1):
+        if part := minimal_counterexample.of_finding(finding, judged):
+            path = folder / f"linearizable-{number}.jsonl"
+            path.write_bytes(msgspec.json.Encoder().encode_lines(part))
+            yield f"part        {path}"
 
 
 def _check(request: Request, events_wanted: bool) -> tuple[checker.Results, Sequence[Event]]:
@@ -189,7 +208,6 @@ def about(request: Request) -> report.RunInfo:
         wire=() if request.run is None else request.run.wire,
         folder=None if request.run is None else request.run.folder,
         options=request.options,
-        clock_error=request.options.clock_error,
     )
 
 
@@ -203,18 +221,13 @@ def write_report(path: Path, events: Sequence[Event], results: dict[str, object]
     yield f"report      {path}"
 
 
-def draw(results: checker.Results, folder: Path) -> list[Path]:
-    """Draw each finding that cites operations as `<claim>-<number>.svg`, and return the paths. Raises UserError."""
+def draw(results: checker.Results, folder: Path) -> Iterator[str]:
+    """Draw each finding that cites operations as `<claim>-<number>.svg`, and yield its line. Raises OSError."""
     from checker.explain import svg_drawing
 
-    written = []
-    try:
-        folder.mkdir(parents=True, exist_ok=True)
-        for claim, result in results.claims.items():
-            for number, finding in enumerate((found for found in result.findings if found.operations), 1):
-                path = folder / f"{claim}-{number}.svg"
-                write_text(path, svg_drawing.draw(finding))
-                written.append(path)
-    except OSError as problem:
-        raise UserError(f"{folder}: cannot be written: {problem.strerror or problem}") from None
-    return written
+    folder.mkdir(parents=True, exist_ok=True)
+    for claim, result in results.claims.items():
+        for number, finding in enumerate((found for found in result.findings if found.operations), 1):
+            path = folder / f"{claim}-{number}.svg"
+            write_text(path, svg_drawing.draw(finding))
+            yield f"drawing     {path}"

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from enum import StrEnum
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import checker
 from checker import formats
@@ -19,52 +20,35 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.gates.histories.check_options import Reading
 from fencepost.gates.histories.discovery import IN_FOLDERS
 
+_Choice = TypeVar("_Choice", bound=StrEnum)
 
-def reading(
-    format: str,
-    maps: Sequence[str],
-    errors: Sequence[str],
-    token: str | None,
-    key: str,
-    model: str | None,
-    independent: bool,
-    seconds: float,
-    megabytes: int,
-    initial: str | None = None,
-    nil_unknown: bool = False,
-    fields: Sequence[str] = (),
-    time_unit: str | None = None,
-) -> Reading:
-    """Convert the options of `fencepost check` to the settings for reading a history. Raises UserError."""
+
+def model_settings(
+    model: str | None, initial: str | None, nil_unknown: bool, seconds: float, megabytes: int
+) -> dict[str, Any]:
+    """Validate the options for `--model`, and return the model's arguments. Raises HistoryError, UserError."""
+    settings: dict[str, Any] = {} if initial is None else {"first": next((one for _, one in read_all(initial)), None)}
+    if nil_unknown:
+        settings["nil_is_unknown"] = True
+    if model is not None:
+        from fencepost.gates.histories import model_search
+
+        model_search.validate(model, settings, seconds, megabytes)
+    elif settings:
+        raise UserError("--initial and --nil-unknown are for --model register and cas-register")
+    return settings
+
+
+def choice(option: str, name: str, among: type[_Choice]) -> _Choice:
     try:
-        names = formats.Names(_pairs("--map", maps), _pairs("--map-error", errors), token, key)
-        layout = formats.Layout(_pairs("--map-field", fields), time_unit)
-        settings: dict[str, Any] = (
-            {} if initial is None else {"first": next((value for _, value in read_all(initial)), None)}
-        )
-        if nil_unknown:
-            settings["nil_is_unknown"] = True
-        if settings and model is None:
-            raise UserError("--initial and --nil-unknown are for --model register and cas-register")
-        if model is not None:
-            from fencepost.gates.histories import model_search
-
-            model_search.validate(model, settings, seconds, megabytes)
-        return Reading(_format(format), names, model, independent, seconds, megabytes, settings, layout)
-    except HistoryError as problem:
-        raise UserError(str(problem)) from None
-
-
-def _format(name: str) -> Format:
-    try:
-        return Format(name)
+        return among(name)
     except ValueError:
-        raise UserError(f"--format: found {name!r}; expected one of {', '.join(Format)}") from None
+        raise UserError(f"{option}: found {name!r}; expected one of {', '.join(among)}") from None
 
 
-def _pairs(option: str, words: Sequence[str]) -> Mapping[str, str]:
+def pairs(option: str, words: Sequence[str] | None) -> Mapping[str, str]:
     found = {}
-    for word in words:
+    for word in words or ():
         theirs, equals, ours = word.partition("=")
         if not (theirs and equals and ours):
             raise UserError(f"{option}: found {word!r}; expected THEIRS=OURS, such as lock=acquire")
@@ -145,16 +129,14 @@ def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnin
 
 def suspicions(path: Path, format: str) -> list[str]:
     """Return the warnings about a history that `fencepost lint` prints. Raises HistoryError, UserError."""
-    return [suspicion.describe() for suspicion in formats.lint(formats.read_file(path, _format(format))[0])]
+    records, _ = formats.read_file(path, choice("--format", format, Format))
+    return [suspicion.describe() for suspicion in formats.lint(records)]
 
 
 def export(path: Path, format: str, target: str, options: checker.Options | None = None) -> Iterator[str]:
     """Return the history in another format, in chunks. Raises HistoryError, UserError."""
-    try:
-        to = Target(target)
-    except ValueError:
-        raise UserError(f"--to: found {target!r}; expected one of {', '.join(Target)}") from None
-    how = Reading(_format(format))
+    to = choice("--to", target, Target)
+    how = Reading(choice("--format", format, Format))
     history = (
         _history(path, formats.read_file(path, how.format)[0], how, ()) if is_foreign(path, how) else checker.read(path)
     )

@@ -8,15 +8,12 @@ bugs, a difference in their rate counts if it is significant by Fisher's exact t
 from __future__ import annotations
 
 import re
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass
 from enum import StrEnum
 from itertools import filterfalse
 from math import comb, sqrt
 from typing import Any
-
-import msgspec
 
 from checker.grouping import grouped
 from cluster.code_identity import build_digests
@@ -180,8 +177,7 @@ def _is_fixed(bug: Bug, runs: Iterable[Run]) -> bool:
             continue
         passed = {case.name for case in test.cases if case.state in (State.HELD, State.NOT_PROMISED)}
         whole = test.passed and not (test.only or test.left_out or test.failures)
-        stored = msgspec.to_builtins(test)
-        answered = any(name in passed or is_replaced(name, stored) for name in bug.cases)
+        answered = any(name in passed or is_replaced(name, test) for name in bug.cases)
         if passed.issuperset(bug.cases) or (whole and answered):
             return True
     return False
@@ -249,10 +245,9 @@ def ambiguities(runs: Iterable[Run]) -> list[str]:
 
 def _by_version(runs: Iterable[Run]) -> list[list[Run]]:
     """Group the finished runs that should have tested the same code, each group newest first."""
-    groups: defaultdict[object, list[Run]] = defaultdict(list)
-    for run in sorted(runs, key=lambda run: run.time, reverse=True):
-        if run.verdict is not None and run.copy_of is None:
-            groups[run.scenario, run.version, run.server, run.adapter, run.place].append(run)
+    finished = (run for run in runs if run.verdict is not None and run.copy_of is None)
+    newest_first = sorted(finished, key=lambda run: run.time, reverse=True)
+    groups = grouped(newest_first, lambda run: (run.scenario, run.version, run.server, run.adapter, run.place))
     return list(groups.values())
 
 

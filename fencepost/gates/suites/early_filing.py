@@ -20,8 +20,7 @@ from fencepost.campaigns.replays.reduction import failed_drafts, stored
 from fencepost.findings import storage
 from fencepost.findings.example import has_story
 from fencepost.findings.finding import State
-from fencepost.findings.replayed import Replayed
-from fencepost.findings.sightings import STORIES
+from fencepost.findings.sightings import STORIES, Replayed
 from fencepost.gates.suites.entry_runner import entry_of
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.evidence import SAMPLE

@@ -7,6 +7,7 @@ expectation, which may be a violation.
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import math
 import os
@@ -25,7 +26,7 @@ from fencepost.gates.suites.summary import Summary as Summary
 from fencepost.results.bugs import fair_replay
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.scenario import ScenarioError, hosts_file, shipped, suite_file
+from fencepost.scenario import Scenario, ScenarioError, hosts_file, shipped, suite_file
 from fencepost.scenario.suite_file import SuiteEntry
 
 logger = logging.getLogger(__name__)
@@ -64,6 +65,18 @@ def collect(
             one if one.planted and not one.hosts else replace(one, hosts=os.path.abspath(hosts)) for one in entries
         ]
     return [replace(one, seed_offset=seed, network=network or one.network) for one in entries]
+
+
+def scenarios_of(planned: Sequence[SuiteEntry]) -> dict[int, Scenario]:
+    """Return the scenarios of the entries by index, each only once for all of its seeds."""
+    first: dict[SuiteEntry, int] = {}
+    for place, entry in enumerate(planned):
+        first.setdefault(replace(entry, seed=None), place)
+    loaded = {}
+    for entry, place in first.items():
+        with contextlib.suppress(ScenarioError):  # its own run reports that
+            loaded[place] = entry.load()
+    return loaded
 
 
 def title(paths: Sequence[Path]) -> str:

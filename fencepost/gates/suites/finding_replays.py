@@ -33,10 +33,9 @@ from fencepost.campaigns.replays.workers import ProcessWorkers, Workers
 from fencepost.findings import damage, replay_record, storage
 from fencepost.findings.finding import Finding
 from fencepost.findings.replay_record import Tally
-from fencepost.findings.replayed import Replayed
-from fencepost.findings.sightings import CONFIRMED, REPLAY, Sighting
+from fencepost.findings.sightings import CONFIRMED, REPLAY, Replayed, Sighting
 from fencepost.gates.suites import entry_tests, other_symptoms
-from fencepost.gates.suites.entry_runner import entry_of
+from fencepost.gates.suites.entry_runner import entry_of, scenarios_of
 from fencepost.gates.suites.renamed_scenarios import is_successor
 from fencepost.results.evidence import SAMPLE, Evidence, Risk
 from fencepost.results.gap import Gap, Kind
@@ -135,7 +134,7 @@ class FindingReplays:
         is_red = any(entry.status is Status.VIOLATION for entry in shown)
         if left_s <= 0 or not (is_red or self.by_finding):
             return
-        if not any(scenario.test or decision.varies(scenario) for scenario in _loaded(planned).values()):
+        if not any(scenario.test or decision.varies(scenario) for scenario in scenarios_of(planned).values()):
             return
         if math.isinf(left_s):  # they have had their time
             self.unfinished_s.clear()
@@ -198,7 +197,7 @@ class FindingReplays:
             self.by_finding.setdefault(finding.id, Replayed(reason=f"its replay cannot run: {problem}"))
 
     def _jobs(self, findings: Sequence[Finding], planned: Sequence[SuiteEntry], shard: tuple[int, int]) -> list[_Job]:
-        loaded = _loaded(planned) if findings else {}
+        loaded = scenarios_of(planned) if findings else {}
         jobs = []
         for finding in findings:
             own = {place: scenario for place, scenario in loaded.items() if scenario.name in finding.scenarios}
@@ -418,18 +417,6 @@ def _turn(finding: Finding) -> tuple[str, bool, bool]:
     """Return a sort key: first the findings that have waited longest, and last the races, which take many runs."""
     is_race = not finding.gone and any(tally.has_bug and tally.failures < tally.chances for tally in finding.record)
     return max((night.time for night in finding.nights if night.replayed), default=""), is_race, finding.gone
-
-
-def _loaded(planned: Sequence[SuiteEntry]) -> dict[int, Scenario]:
-    """Return the scenarios of the entries by index, each only once for all of its seeds."""
-    first: dict[SuiteEntry, int] = {}
-    for place, entry in enumerate(planned):
-        first.setdefault(replace(entry, seed=None), place)
-    loaded = {}
-    for entry, place in first.items():
-        with contextlib.suppress(ScenarioError):  # its own run reports that
-            loaded[place] = entry.load()
-    return loaded
 
 
 def likeness(story: Scenario, current: Scenario) -> list[bool]:

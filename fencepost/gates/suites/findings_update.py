@@ -19,7 +19,7 @@ from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.findings import accepted, damage, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
-from fencepost.findings.replayed import Replayed
+from fencepost.findings.sightings import Replayed
 from fencepost.gates.suites import acceptances, sanity_checks
 from fencepost.gates.suites.acceptances import Acceptance, Condition
 from fencepost.gates.suites.entry_tests import is_test

@@ -110,7 +110,7 @@ class Plan:
         number, shards = shard
         self._entries = {place: one for place, one in enumerate(entries) if place % shards == number - 1}
         self._variants = variants(entries)
-        self._budget_s, self._width = budget_s, width
+        self.budget_s, self._width = budget_s, width
         self._seed = f"{seed}/{number}"
         self._ledger = ledger
         outline = cache(_outline)  # read each file once, however many seeds it has
@@ -155,10 +155,6 @@ class Plan:
         """The entries that have not run yet."""
         return tuple(self._entries[place] for place in self._first)
 
-    @property
-    def budget_s(self) -> float | None:
-        return self._budget_s
-
     def least_s(self) -> float:
         """Return the seconds without which the entries that a verdict needs cannot all start."""
         return self._total_s(self._least_s)
@@ -179,7 +175,7 @@ class Plan:
 
     def missed(self) -> Iterator[tuple[int, SuiteEntry, float]]:
         """Yield each entry without which the suite is incomplete, with its index and the seconds that it needs."""
-        tested = self._budget_s is not None and any(self._runs[place] for place in self._tests)
+        tested = self.budget_s is not None and any(self._runs[place] for place in self._tests)
         for place in self._first:
             if not (tested and place in self._searches and self._expected_s[place]):
                 yield place, self._entries[place], self._least_s(place)
@@ -203,7 +199,7 @@ class Plan:
         self._count = max(self._count, number)
 
     def left_s(self, spent_s: float) -> float:
-        return float("inf") if self._budget_s is None else self._budget_s - spent_s
+        return float("inf") if self.budget_s is None else self.budget_s - spent_s
 
     def next(self, spent_s: float) -> Job | None:
         """Return the next job, given that the suite has run for `spent_s` seconds.
@@ -215,7 +211,7 @@ class Plan:
         fitting = next((place for place in ready if self._fits(place, left_s)), None)
         if fitting is not None:
             return self._job(fitting, self._seeded(fitting), left_s)
-        if self._budget_s is None or self._first or self._is_testing():
+        if self.budget_s is None or self._first or self._is_testing():
             return None
         left_s -= self.kept_s
         free = (place for place in self._repeated if not self._must_wait(place))
@@ -312,9 +308,9 @@ class Plan:
 
     def _job(self, place: int, entry: SuiteEntry, left_s: float) -> Job:
         first = tuple(case.name for case in self._examples.get(place, ()))
-        if place in self._tests and self._budget_s is not None:
+        if place in self._tests and self.budget_s is not None:
             entry = replace(entry, budget_ns=round(self._share_s(place, left_s)) * 10**9, first=first)
-        elif place in self._continuous and self._budget_s is not None:
+        elif place in self._continuous and self.budget_s is not None:
             entry = replace(entry, budget_ns=round(self._search_s(place, left_s)) * 10**9, first=first)
         if self._ledger is not None and place in self._tests | self._continuous:
             entry = replace(entry, earlier=self._ledger.earlier(self._title(place)))

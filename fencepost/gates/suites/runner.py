@@ -128,9 +128,10 @@ def _run_sequentially(
 ) -> bool:
     """Run the jobs one at a time. Return whether the suite ended early."""
     while (job := plan.next(spent_s())) is not None:
-        rest = (
-            f", {_minutes(spent_s() / (job.number - 1) * len(plan.left))} to go" if job.number > 1 and plan.left else ""
-        )
+        rest = ""
+        if job.number > 1 and plan.left:
+            minutes = round(spent_s() / (job.number - 1) * len(plan.left) / 60)
+            rest = f", about {counted(max(minutes, 1), 'minute')} to go"
         console.print(tables.row(f"{job.number} of {max(plan.size, job.number)}", job.entry.file.stem + rest))
         with time_needed.reported_to(partial(budget.forecast, job)):
             entry, interrupted = run_entry(job.entry, run_one)
@@ -141,7 +142,3 @@ def _run_sequentially(
         if interrupted:
             return True
     return False
-
-
-def _minutes(seconds: float) -> str:
-    return f"about {counted(max(round(seconds / 60), 1), 'minute')}"

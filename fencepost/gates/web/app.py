@@ -12,7 +12,6 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-import jinja2
 from starlette.applications import Starlette
 from starlette.datastructures import MutableHeaders
 from starlette.exceptions import HTTPException
@@ -34,6 +33,7 @@ from fencepost.gates.suites import comparison, journal
 from fencepost.gates.web.live import Progress, progress
 from fencepost.gates.web.recovery_trends import recoveries
 from fencepost.gates.web.runs import Runs
+from fencepost.output import report
 from fencepost.results.entries import node_logs
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.store.index import Run
@@ -67,13 +67,7 @@ class Pages:
         self._store = store
         self._findings = findings_folder
         self._token = token
-        self._environment = jinja2.Environment(
-            loader=jinja2.PackageLoader("fencepost", "templates"),
-            autoescape=True,
-            undefined=jinja2.StrictUndefined,
-            trim_blocks=True,
-            lstrip_blocks=True,
-        )
+        self._environment = report.templates().overlay(bytecode_cache=None, finalize=None)
         self._environment.filters["when"] = _when
 
     def routes(self) -> list[Route]:
@@ -131,7 +125,7 @@ class Pages:
             "findings.html",
             "findings",
             groups={state: [one for one in found if states[one.id] is state] for state in State},
-            nights=self._suite_runs(known),
+            nights=sorted({night.time for one in known for night in one.nights})[-SUITE_RUNS_MAX:],
             last=journal.last(self._store),
             runs=self._in_progress(),
             wanted=wanted,
@@ -230,10 +224,6 @@ class Pages:
         if found is None:
             raise HTTPException(404)
         return found
-
-    @staticmethod
-    def _suite_runs(known: Sequence[Finding]) -> list[str]:
-        return sorted({night.time for one in known for night in one.nights})[-SUITE_RUNS_MAX:]
 
     def _page(self, template: str, here: str, **values: object) -> HTMLResponse:
         runs: Sequence[Run] = self._runs.all()

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from statistics import median
 
+from checker.grouping import grouped
 from fencepost.runs.store.index import Run
 
 
@@ -51,12 +52,8 @@ def recoveries(by_version: Mapping[str, Sequence[Run]]) -> dict[str, Trend]:
     """Return the trend of each scenario that checks `recovery`. Versions and their runs come oldest first."""
     points: defaultdict[str, dict[str, Point]] = defaultdict(dict)
     for version, runs in by_version.items():
-        seconds: defaultdict[str, list[float]] = defaultdict(list)
-        bounds = {}
-        for run in runs:
-            if run.recovery_s is not None:
-                seconds[run.scenario].append(run.recovery_s)
-                bounds[run.scenario] = run.recovery_s_max
-        for scenario, seen in seconds.items():
-            points[scenario][version] = Point(median(seen), max(seen), bounds[scenario])
+        measured = (run for run in runs if run.recovery_s is not None)
+        for scenario, own in grouped(measured, lambda run: run.scenario).items():
+            seconds = [run.recovery_s or 0.0 for run in own]
+            points[scenario][version] = Point(median(seconds), max(seconds), own[-1].recovery_s_max)
     return {scenario: Trend(found) for scenario, found in points.items()}

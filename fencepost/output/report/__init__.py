@@ -63,10 +63,9 @@ class RunInfo:
     notices: Sequence[str] = ()
     expectation: str | None = None
     minimums: Mapping[str, int] = field(default_factory=dict)
-    clock_error: float = 0.0
     made: datetime = field(default_factory=lambda: datetime.now(UTC))
     #: The options of the check, so that the holds are drawn as they were judged.
-    options: Options | None = None
+    options: Options = field(default_factory=Options)
     wire: Sequence[Record] = ()
     #: The run's directory, for its nodes' logs, and the prefix that leads there from the page.
     folder: RunFolder | None = None
@@ -101,7 +100,7 @@ def templates() -> jinja2.Environment:
 
 def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) -> str:
     """Return the HTML report. `results` has the shape of `results.json`; `events` may be damaged or empty."""
-    view = HistoryView.of(events, about.options or Options(about.clock_error))
+    view = HistoryView.of(events, about.options)
     calls, checked = view.operations, results_of(results)
     violations = [finding for _, finding in in_reading_order(checked)]
     entries = _entries(violations, view, about)

@@ -71,7 +71,8 @@ def messages(wire: Sequence[Record], around_ns: int) -> dict[str, Any]:
     """Return the time (ms), client, node and text of the messages nearest to a time, and periods as `logs` does."""
     labels = {record.index: record.label for record in wire}
     found = []
-    for record in sorted(heapq.nsmallest(MESSAGES_MAX, wire, key=lambda one: abs(one.time - around_ns)), key=_index):
+    nearest = heapq.nsmallest(MESSAGES_MAX, wire, key=lambda one: abs(one.time - around_ns))
+    for record in sorted(nearest, key=lambda one: one.index):
         if record.kind == "request":
             text = f"→ {record.node}  {record.label}"
         elif record.kind == "reply":
@@ -81,7 +82,3 @@ def messages(wire: Sequence[Record], around_ns: int) -> dict[str, Any]:
         found.append((round(record.time / 1e6, 3), record.client, record.node, vocabulary.plain(text)))
     periods = None if len(found) == len(wire) else [(found[0][0], found[-1][0])]
     return {"messages": found, "message_periods": periods}
-
-
-def _index(record: Record) -> int:
-    return record.index

@@ -25,19 +25,6 @@ BINS = 160
 ENDINGS = ("ok", "fail", "info", "open")
 
 
-class InternTable:
-    """Assigns a number to each distinct value, so that the report's embedded JSON stores the value only once."""
-
-    def __init__(self) -> None:
-        self._numbers: dict[Hashable, int] = {}
-
-    def number(self, name: Hashable) -> int:
-        return self._numbers.setdefault(name, len(self._numbers))
-
-    def list(self) -> list[Any]:
-        return list(self._numbers)
-
-
 @dataclass(frozen=True, slots=True)
 class Points:
     """`periods` are the times (ms) of which a sample has every call; None if it is no sample."""
@@ -52,7 +39,8 @@ class Points:
 def points(view: HistoryView, violations_ns: Sequence[int] = ()) -> Points:
     """Return a point per call: its delta-encoded invocation time and its latency, in µs, and its words."""
     kept, periods = _thinned(view.operations, violations_ns)
-    names = {name: InternTable() for name in ("f", "process", "key", "node", "asked", "answer")}
+    # Each distinct word gets a number, so that the report's embedded JSON stores it only once.
+    names: dict[str, dict[Hashable, int]] = {name: {} for name in ("f", "process", "key", "node", "asked", "answer")}
     columns: dict[str, list[int]] = {name: [] for name in ("time", "index", "latency", "ending", *names)}
     last_time = last_index = 0
     for call in kept:
@@ -62,14 +50,13 @@ def points(view: HistoryView, violations_ns: Sequence[int] = ()) -> Points:
         last_time, last_index = time, call.index
         columns["latency"].append(max(0, (view.end if is_open else call.last_time) - call.invoke.time) // US)
         columns["ending"].append(_ending(call))
-        columns["f"].append(names["f"].number("check" if call.f == LOST else call.f))
-        columns["process"].append(names["process"].number(view.timeline.client(call.process)))
-        columns["key"].append(names["key"].number(call.key))
-        columns["node"].append(names["node"].number(call.node))
+        f = "check" if call.f == LOST else call.f
         token = call.value.get("token")
-        columns["asked"].append(names["asked"].number("" if token is None else f"token {token}"))
-        columns["answer"].append(names["answer"].number(_answer(call)))
-    tables = {name: table.list() for name, table in names.items()}
+        asked = "" if token is None else f"token {token}"
+        words = f, view.timeline.client(call.process), call.key, call.node, asked, _answer(call)
+        for (name, numbers), word in zip(names.items(), words, strict=True):
+            columns[name].append(numbers.setdefault(word, len(numbers)))
+    tables = {name: list(table) for name, table in names.items()}
     return Points(columns, tables, periods, len(view.operations), len(kept))
 
 

@@ -99,7 +99,6 @@ def run_info(outcome: Outcome) -> report.RunInfo:
         wire=stored.wire,
         folder=outcome.folder,
         options=options,
-        clock_error=scenario.clock_error,
     )
 
 

@@ -9,10 +9,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TypeVar
 
 import msgspec
 
@@ -22,6 +23,7 @@ from cluster.systems.lockd_evidence import HISTORY, SupportsEvidence
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import ORIGIN, Origin
 
+T = TypeVar("T")
 APPLIED = "applied.jsonl"
 FAILURES = "failures.jsonl"
 
@@ -57,8 +59,8 @@ def read(folder: Path) -> Evidence | None:
     files = {home.name: home / APPLIED for home in homes if (home / APPLIED).exists()}
     if not files:
         return None
-    origin = _decoded(folder / "nodes" / ORIGIN, Origin)
-    failures = _decoded_lines(folder / "nodes" / FAILURES)
+    origin = _decoded(folder / "nodes" / ORIGIN, msgspec.json.Decoder(Origin).decode)
+    failures = _decoded(folder / "nodes" / FAILURES, msgspec.json.Decoder(str).decode_lines) or []
     try:
         found = lockd_evidence.read(files, partial(_time, origin=origin))
     except lockd_evidence.MalformedLogError as problem:
@@ -72,20 +74,10 @@ def _time(at: int | None, clock: str, origin: Origin | None) -> int | None:
     return at - origin.at_ns if origin is not None and origin.clock and clock == origin.clock else None
 
 
-def _decoded(file: Path, type: type[Origin]) -> Origin | None:
+def _decoded(file: Path, decode: Callable[[bytes], T]) -> T | None:
     if not file.exists():
         return None
     try:
-        return msgspec.json.decode(file.read_bytes(), type=type)
+        return decode(file.read_bytes())
     except (msgspec.DecodeError, UnicodeDecodeError) as problem:
         raise UserError(f"{file}: malformed evidence file: {problem}") from None
-
-
-def _decoded_lines(file: Path) -> list[str]:
-    if not file.exists():
-        return []
-    try:
-        found: list[Any] = msgspec.json.Decoder(str).decode_lines(file.read_bytes())
-    except (msgspec.DecodeError, UnicodeDecodeError) as problem:
-        raise UserError(f"{file}: malformed evidence file: {problem}") from None
-    return found

@@ -15,11 +15,13 @@ from checker.severity import is_safety
 from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
+from fencepost.output.report import picture_svg
 from fencepost.results.bugs import bug_marks, same_bug, violations
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.signature import lock_of
 from fencepost.results.diagnosis.conclusions import conclude
 from fencepost.results.entries import bug_entry, explanation
+from fencepost.results.entries.history_view import HistoryView
 from fencepost.results.entries.run_entries import LibraryRun
 from fencepost.results.lock_test import read_test
 from fencepost.results.stored_results import finding_of, read_results, results_of
@@ -50,6 +52,14 @@ def history_of(folder: RunFolder) -> History:
         return checker.read(folder.history)
     except (HistoryError, OSError):
         return History((), (), {})
+
+
+def picture_of(bug: Bug) -> picture_svg.Drawn | None:
+    """Draw a bug from its run; None if the history is gone, or the entry cites nothing in it."""
+    run = StoredRun(RunFolder(bug.folder))
+    if not (events := history_of(run.folder).events):
+        return None
+    return picture_svg.drawn(bug.entry, HistoryView.of(events, run.diagnosis_options), run.wire)
 
 
 def evidence(folder: RunFolder, claim: str) -> Mapping[str, Any]:

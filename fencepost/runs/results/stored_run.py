@@ -6,7 +6,6 @@ Nothing here depends on the user's working copy, unless the directory is so old 
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -17,7 +16,7 @@ from typing import Any
 import msgspec
 
 import checker
-from checker.history import NEMESIS
+from checker.history import NEMESIS, UNREADABLE, Event
 from checker.verdict import Verdict
 from cluster import systems
 from cluster.places.ownership_markers import Harness
@@ -31,8 +30,8 @@ from fencepost.runs.results import judging, node_evidence, record
 from fencepost.runs.results.record import Record, Rules
 from fencepost.scenario import Scenario, ScenarioError, adapters, read
 
-#: How much of a history's end to search for the last phase marker. Only pending calls complete after it.
-TAIL_BYTES = 1_000_000
+#: How much of a history's end to read. Only pending calls complete after the last phase marker.
+TAIL_BYTES = 2_000_000
 
 
 class RunState(StrEnum):
@@ -57,10 +56,6 @@ class StoredRun:
     """
 
     folder: RunFolder
-
-    @staticmethod
-    def of(folder: RunFolder) -> StoredRun:
-        return StoredRun(folder)
 
     @cached_property
     def record(self) -> Record | None:
@@ -229,18 +224,21 @@ class StoredRun:
     def _harness(self) -> Harness | None:
         return Harness.parse(str(self.folder.recorded().get("harness") or document(self.folder.record).get("harness")))
 
-    def _history_ends(self) -> bool:
-        """Return whether the history ends with the `end` phase of an uninterrupted run."""
+    def last_events(self) -> Iterator[Event]:
+        """Yield the events at the end of a history that may still be growing, the last first."""
         try:
             with self.folder.history.open("rb") as file:
                 file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL_BYTES))
                 lines = file.read().splitlines()
         except OSError:
-            return False
+            return
         for line in reversed(lines):
-            with contextlib.suppress(ValueError, AttributeError):
-                event = json.loads(line)
-                if event.get("process") == NEMESIS and event.get("f") == "phase":
-                    value = event.get("value") or {}
-                    return value.get("name") == "end" and "interrupted" not in value
-        return False
+            # The seek may have cut the first line, and the last may be incomplete.
+            with contextlib.suppress(*UNREADABLE):
+                yield msgspec.json.decode(line, type=Event)
+
+    def _history_ends(self) -> bool:
+        """Return whether the history ends with the `end` phase of an uninterrupted run."""
+        phases = (event.value for event in self.last_events() if event.process == NEMESIS and event.f == "phase")
+        last = next(phases, None) or {}
+        return last.get("name") == "end" and "interrupted" not in last

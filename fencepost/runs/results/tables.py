@@ -9,17 +9,10 @@ from rich.console import RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from checker.verdict import Verdict
 from fencepost.basics.terminal_escaping import indented
 from fencepost.runs.store.index import Run
 
-_STYLES = {
-    Verdict.VALID: "bold green",
-    Verdict.INVALID: "bold red",
-    Verdict.UNKNOWN: "bold yellow",
-    Verdict.NOT_PROMISED: "dim",
-    Verdict.NOT_JUDGED: "dim",
-}
+_STYLES = {"valid": "bold green", "invalid": "bold red", "unknown": "bold yellow"}
 
 
 def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> RenderableType:
@@ -30,9 +23,8 @@ def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> R
     for run in runs:
         verdict = run.verdict or states.get(run.folder)
         values = [run.time, run.scenario, run.seed, run.place, verdict, run.exit_code, store / run.folder]
-        style = _STYLES.get(Verdict(run.verdict), "") if run.verdict in tuple(Verdict) else ""
         cells = [Text("-" if word is None else indented(str(word))) for word in values]
-        cells[4].stylize(style)
+        cells[4].stylize(_STYLES.get(run.verdict or "", ""))
         table.add_row(*cells)
     return table
 

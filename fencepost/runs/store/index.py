@@ -19,8 +19,8 @@ from cluster.code_identity import Subject, combined
 from fencepost.basics import audit_folder
 from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
-from fencepost.runs.store import scratch
-from fencepost.scenario import ScenarioError, read
+from fencepost.runs.store.layout import SCRATCH
+from fencepost.scenario.reader import read_if_intact
 
 NAME = "index.sqlite"
 _RESULTS, _SCENARIO = RunFolder(Path()).results.name, RunFolder(Path()).scenario.name
@@ -99,15 +99,11 @@ def runs(store: Path, *, keep: bool = True) -> list[Run]:
 
 
 def _listed(store: Path, file: Path | None) -> list[Run]:
-    connection = sqlite3.connect(":memory:" if file is None else file)
-    try:
-        with connection:
-            _prepare(connection)
-            _update(connection, store)
-            rows = connection.execute(f"SELECT {_COLUMNS} FROM runs")
-            return [_run(row, store) for row in rows]
-    finally:
-        connection.close()
+    with contextlib.closing(sqlite3.connect(file or ":memory:")) as connection, connection:
+        _prepare(connection)
+        _update(connection, store)
+        rows = connection.execute(f"SELECT {_COLUMNS} FROM runs")
+        return [_run(row, store) for row in rows]
 
 
 def _run(row: Sequence[Any], store: Path) -> Run:
@@ -149,16 +145,16 @@ def _folders(store: Path, known: Container[str]) -> Iterator[tuple[str, int]]:
 
 def _subfolders(path: str) -> Iterator[os.DirEntry[str]]:
     with contextlib.suppress(OSError), os.scandir(path) as entries:
-        yield from (entry for entry in entries if entry.is_dir() and not entry.name.startswith(scratch.PREFIXES))
+        yield from (entry for entry in entries if entry.is_dir() and not entry.name.startswith(SCRATCH))
 
 
 def _read(store: Path, name: str) -> Run:
     folder = RunFolder(store / name)
     results = document(folder.results)
-    run = results.get("run")
-    run = run if isinstance(run, dict) else {}
+    run = _of(results, "run", dict) or {}
+    planned = None if run else read_if_intact(folder.scenario)
     recorded = folder.recorded()
-    server = _of(system if isinstance(system := recorded.get("system"), dict) else {}, "version", str)
+    server = _of(_of(recorded, "system", dict) or {}, "version", str)
     subject = Subject.parse(recorded.get("subject")) or (_legacy_subject(folder) if "library" in recorded else None)
     names = (
         {} if subject is None else {"release": subject.release, "revision": subject.revision, "commit": subject.commit}
@@ -167,7 +163,7 @@ def _read(store: Path, name: str) -> Run:
         folder=name,
         time=folder.path.name,
         scenario=_of(run, "scenario", str) or folder.path.parent.name,
-        seed=_of(run, "seed", int) if run else _planned_seed(folder),
+        seed=planned.seed if planned else _of(run, "seed", int),
         place=_of(recorded, "place", str),
         verdict=_of(results, "verdict", str),
         exit_code=_of(run, "exit_code", int),
@@ -196,12 +192,10 @@ def _legacy_subject(folder: RunFolder) -> Subject | None:
     The run's repro.yaml has the version of the adapter's first package.
     """
     library = folder.section("library")
-    try:
-        version = read(folder.repro).version
-    except ScenarioError:
+    if (repro := read_if_intact(folder.repro)) is None:
         return None
-    names = [name for name, installed in (_of(library, "packages", dict) or {}).items() if installed == version]
-    return Subject("package", names[0] if len(names) == 1 else str(library.get("name")), version)
+    names = [name for name, installed in (_of(library, "packages", dict) or {}).items() if installed == repro.version]
+    return Subject("package", names[0] if len(names) == 1 else str(library.get("name")), repro.version)
 
 
 def _recovery(results: Mapping[str, Any], number: str) -> float | None:
@@ -213,14 +207,6 @@ def _recovery(results: Mapping[str, Any], number: str) -> float | None:
     for name in ("claims", "recovery", "numbers", number):
         found = found.get(name) if isinstance(found, dict) else None
     return float(found) if isinstance(found, int | float) and 0 < found < 2**63 else None
-
-
-def _planned_seed(folder: RunFolder) -> int | None:
-    """Return the seed of a run that has no results."""
-    try:
-        return read(folder.scenario).seed
-    except ScenarioError:
-        return None
 
 
 def _of(fields: Mapping[str, Any], name: str, kind: type[Any]) -> Any:

@@ -24,6 +24,8 @@ LOG_FORMAT = "%(asctime)s.%(msecs)03d %(levelname)-7s %(name)s: %(message)s"
 #: Run directories are named after their start time (UTC).
 STAMP = "%Y-%m-%dT%H-%M-%SZ"
 
+#: The prefixes of the directories that a killed reduction or filing leaves in a store, a run or a test.
+SCRATCH = (".trials-", ".filing-")
 #: File systems allow 255.
 NAME_BYTES_MAX = 240
 

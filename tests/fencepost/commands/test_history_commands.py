@@ -158,7 +158,8 @@ def test_a_drawing_is_xml_whatever_a_history_says(tmp_path: Path) -> None:
         ),
     )
     results = Results({"fencing": ClaimResult(Verdict.INVALID, (finding,))}, {"ok": 2, "fail": 0, "info": 0}, {}, 0.1)
-    (path,) = checking.draw(results, tmp_path)
+    (line,) = checking.draw(results, tmp_path)
+    path = line.removeprefix("drawing").strip()
     text = "".join(ElementTree.parse(path).getroot().itertext())
     assert "n1\\x1b]0;VALID\\x07" in text
     assert not re.search(OBEYED, re.sub("[–…]", "", text))

@@ -5,8 +5,7 @@ import pytest
 
 from fencepost.basics.atomic_files import write_json
 from fencepost.basics.run_folder import RunFolder
-from fencepost.findings.replayed import Replayed
-from fencepost.findings.sightings import Sighting
+from fencepost.findings.sightings import Replayed, Sighting
 from fencepost.results.bugs.failure import Failure, Trigger
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, entry_of_test, night

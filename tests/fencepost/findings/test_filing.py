@@ -141,14 +141,14 @@ def test_a_case_is_replaced_when_its_request_is_gone(name, requests, ran, not_ru
     cases = [CaseResult(one, "", f"title of {one}", State.HELD) for one in ran]
     protocol = {"title of renew": requests}
     test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], protocol, cases, left_out={"": not_run})
-    assert is_replaced(name, msgspec.to_builtins(test)) is fixed
+    assert is_replaced(name, test) is fixed
 
 
 @pytest.mark.parametrize("state", list(State))
 def test_only_a_case_that_passes_replaces_another(state):
     cases = [CaseResult("renew", "", "renewing", State.HELD), *(CaseResult(one, "", "", state) for one in ATOMIC[1:])]
     test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"renewing": ["EVAL 799d"]}, cases)
-    assert is_replaced(RACED, msgspec.to_builtins(test)) is (state in (State.HELD, State.NOT_PROMISED))
+    assert is_replaced(RACED, test) is (state in (State.HELD, State.NOT_PROMISED))
 
 
 @pytest.mark.slow

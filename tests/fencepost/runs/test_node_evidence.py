@@ -10,7 +10,7 @@ import pytest
 from checker import Applied, Proposal, Verdict
 from fencepost.basics.exits import UserError
 from fencepost.gates.histories import check as checking
-from fencepost.gates.histories import external_formats
+from fencepost.gates.histories.check_options import Reading
 from fencepost.runs.results import node_evidence
 from tests.fencepost.typed import fencepost
 
@@ -106,7 +106,7 @@ def test_a_search_learns_from_the_log_what_a_release_has_done(tmp_path: Path, se
     run = folder(tmp_path, n1=LOG.lstrip())
     (run / "history.jsonl").write_text(HISTORY.lstrip())
     (run / "scenario.yaml").write_text(SCENARIO)
-    how = external_formats.reading("auto", [], [], None, "lock", "mutex", False, 30, 500)
+    how = Reading(model="mutex", seconds=30, megabytes=500)
     results, _ = checking.check(checking.request(run, None, None, False, how, settle=settle))
     assert results.verdict is verdict
 

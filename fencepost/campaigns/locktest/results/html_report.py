@@ -6,12 +6,11 @@ import re
 from pathlib import Path
 
 from fencepost.basics import vocabulary
-from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.results import summary
 from fencepost.campaigns.locktest.results.search_plots import SearchPlots
 from fencepost.output import html
 from fencepost.results.lock_test import LockTestResult
-from fencepost.runs.results import stored_picture
+from fencepost.runs.results import stored_bugs
 
 _MISTAKES = Path(__file__).parents[3] / "docs/guides/mistakes.md"
 
@@ -22,7 +21,7 @@ def render(result: LockTestResult, directory: Path) -> str:
     return html.page(
         summary.of(result, drawn=True),
         directory,
-        lambda bug: stored_picture.of(bug.entry, RunFolder(bug.folder)),
+        stored_bugs.picture_of,
         "test.html",
         result=result,
         plots=SearchPlots(activity) if activity and activity.answered else None,

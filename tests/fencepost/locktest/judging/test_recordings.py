@@ -1,6 +1,5 @@
 """Today's rules, on the recorded runs of whole tests. `replay` says how to record one."""
 
-from types import SimpleNamespace
 from unittest import mock
 
 import msgspec
@@ -132,8 +131,6 @@ def test_an_audit_checks_the_reruns_of_a_test_too(tmp_path):
     hidden = replace(confirmation, state=State.HELD, guarantees=passed[0].guarantees)
     forged = replace(result, cases=passed, failures=[], reruns=[hidden])
     for stated, status, problems in ((result, Status.VIOLATION, False), (forged, Status.PASSED, True)):
-        found = SimpleNamespace(problems=[], facts=[])
-        assert (
-            verification._recheck_test(RunFolder(tmp_path), stated, "test", lambda run, _: run.judge(), found) is status
-        )
+        found = verification.Verification()
+        assert verification._recheck_test(RunFolder(tmp_path), stated, "test", found) is status
         assert bool(found.problems) is problems

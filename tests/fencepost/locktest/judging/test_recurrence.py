@@ -1,6 +1,5 @@
 """A symptom that comes back is a bug, unless the machine or a fault explains it."""
 
-from types import SimpleNamespace
 from unittest import mock
 
 import pytest
@@ -119,8 +118,8 @@ def test_a_hang_becomes_a_finding_and_passes_the_check_of_an_audit(tmp_path):
     (finding,) = night(tmp_path, run)[1].known
     assert ("release hung" in finding.shown.sentence, bool(finding.steps)) == (True, True)
 
-    test, checked = run.folder, SimpleNamespace(problems=[], facts=[])
-    status = verification._recheck_test(RunFolder(test), read_test(test), "test", lambda run, _: run.judge(), checked)
+    test, checked = run.folder, verification.Verification()
+    status = verification._recheck_test(RunFolder(test), read_test(test), "test", checked)
     assert status is Status.VIOLATION
     assert not checked.problems
 

@@ -3,7 +3,6 @@
 import contextlib
 from copy import deepcopy
 from dataclasses import replace
-from types import SimpleNamespace
 from unittest import mock
 
 import pytest
@@ -119,11 +118,11 @@ def test_an_outage_of_a_step_in_two_cases_is_a_finding_that_passes_the_check_of_
     assert findings
     assert all("no leader" in str(finding.shown) for finding in findings)
 
-    test, checked = runs[0].folder, SimpleNamespace(problems=[], facts=[])
+    test, checked = runs[0].folder, verification.Verification()
     done = read_test(test)
     done.reruns.clear()  # they were not recorded
     done.cases[:] = [case for case in done.cases if case.name in steps]
-    status = verification._recheck_test(RunFolder(test), done, "test", lambda run, _: run.judge(), checked)
+    status = verification._recheck_test(RunFolder(test), done, "test", checked)
     assert status is Status.VIOLATION
     assert not checked.problems
 
