@@ -7,6 +7,7 @@ import errno
 import itertools
 import json
 import os
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -98,3 +99,10 @@ def has_earlier_output(path: Path) -> bool:
     """Return whether `path` is a file that an earlier command filled. Raises OSError."""
     # /dev/stdout can lead to a regular file, and an empty file is no report.
     return path.is_file() and path.stat().st_size > 0 and not os.path.abspath(path).startswith(("/dev/", "/proc/"))
+
+
+def link_or_copy(source: str | Path, target: str | Path) -> None:
+    try:
+        os.link(source, target)
+    except OSError:  # a file system without hard links
+        shutil.copy2(source, target)

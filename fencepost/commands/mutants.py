@@ -6,7 +6,7 @@ import json
 import logging
 from collections.abc import Callable
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Annotated
 
@@ -76,7 +76,7 @@ def mutants_run(
         console.print(f"interrupted: {name} has not been detected yet")
         raise Finished(Exit.UNKNOWN) from None
     if as_json:
-        print_json(hunt.to_dict())
+        print_json(asdict(hunt))
     else:
         print(hunt.describe())
         if hunt.found and place == "sim":

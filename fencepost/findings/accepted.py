@@ -22,7 +22,6 @@ from fencepost.findings.finding import Finding
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.same_bug import gravity
 from fencepost.results.bugs.signature import Signature
-from fencepost.scenario import Problem, ScenarioError
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, open_yaml
 
 FIELDS = ("signature", "reason", "until")
@@ -69,11 +68,8 @@ class Accepted:
 def load(path: Path) -> Mapping[str, Accepted]:
     """Read a file of accepted findings, and return its entries by signature. Raises ScenarioError."""
     root = open_yaml(path, "a list of accepted bugs")
-    try:
-        fields = root.fields(("accepted",))
-        found: tuple[Accepted, ...] = fields.need("accepted", _all, (), "a list of bugs")
-    except InvalidValueError as wrong:
-        raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
+    fields = root.top_fields(("accepted",))
+    found: tuple[Accepted, ...] = fields.need("accepted", _all, (), "a list of bugs")
     root.document.finish()
     return {one.signature: one for one in found}
 

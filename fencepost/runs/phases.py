@@ -53,7 +53,7 @@ class Run:
         folder: RunFolder,
         interrupts: Interrupts,
         observe: Callable[[Event], None],
-        enter: Callable[[str], None],
+        enter: Callable[[str], None] = lambda _: None,
         *,
         keeps: bool = True,
         owner: Service | None = None,

@@ -29,7 +29,7 @@ from cluster.places.base import (
 )
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
-from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
+from cluster.systems.base import Address, TakesSnapshots, client_nodes
 from cluster.systems.contract_enforcement import Contract
 from cluster.systems.server import Server, serving
 from fencepost.basics.run_folder import RunFolder
@@ -82,10 +82,11 @@ class Service:
         self.clients = client_providers.create(scenario, self.system, self._route, folder.path)
         #: The version that the running server reports; None before start-up or if it reports none.
         self.serving: str | None = None
-        self._connect: Open = self.clients.connect
+        #: Opens a client for a workload thread. The system's exceptions propagate.
+        self.connect: Open = self.clients.connect
         if (shared := scenario.workload.shared) > 1:
             nodes = client_nodes(self.system, self.place.nodes)
-            self._connect = ConnectionPool(self.clients.connect, len(nodes), shared).connect
+            self.connect = ConnectionPool(self.clients.connect, len(nodes), shared).connect
         #: The proxies in front of the nodes, used only if the scenario drops replies.
         self.doors: ClientProxies | None = None
         self.wiretap = recording_proxies.RecordingProxies()
@@ -223,10 +224,6 @@ class Service:
 
     def _route(self, thread: int, node: str) -> Address:
         return self.wiretap.address(thread, node) or self._others.get(node) or self.client_address(node)
-
-    async def connect(self, node: str, thread: int) -> LockClient:
-        """Open a client for a workload thread. The system's exceptions propagate."""
-        return await self._connect(node, thread)
 
     async def close(self) -> list[str]:
         """Stop the proxies, clients and nodes. Return the error messages."""

@@ -18,6 +18,7 @@ from cluster import systems
 from cluster.systems.base import client_nodes, roles
 from fencepost.scenario import fault_plan, story
 from fencepost.scenario.model import Scenario
+from nemesis import node_references
 from nemesis.kinds import KINDS, PARTITION
 from nemesis.partition_shapes import isolate
 from nemesis.spec import TARGETS, FaultSpec, first_start_ns
@@ -58,24 +59,21 @@ def has_equal_nodes(scenario: Scenario) -> bool:
 def uses(scenario: Scenario) -> Counter[str]:
     """Return how many faults and scripted clients depend on each node."""
     nodes = scenario.node_names()
-    named = [name for fault in scenario.nemesis for name in _names_in(fault) if name in nodes]
+    named = [name for fault in scenario.nemesis for name in names_in(fault) if name in nodes]
     return Counter([*named, *_client_nodes(scenario).values()])
 
 
 def renamed(scenario: Scenario, names: Mapping[str, str]) -> Scenario:
     """Return the scenario with other nodes, or roles, in its faults and for its scripted clients."""
-
-    def new(name: str) -> str:
-        return names.get(name, name)
-
-    faults = []
-    for fault in scenario.nemesis:
-        target = tuple(map(new, fault.target)) if isinstance(fault.target, tuple) else fault.target
-        cuts = fault.cuts and tuple((new(source), new(sink)) for source, sink in fault.cuts)
-        faults.append(replace(fault, target=target, cuts=cuts))
-    homes = {client: new(node) for client, node in _client_nodes(scenario).items()}
+    faults = (renamed_fault(fault, names) for fault in scenario.nemesis)
+    homes = {client: names.get(node, node) for client, node in _client_nodes(scenario).items()}
     steps = scenario.workload.steps and tuple(_seated(scenario.workload.steps, homes))
     return replace(scenario, nemesis=tuple(faults), workload=replace(scenario.workload, steps=steps))
+
+
+def renamed_fault(fault: FaultSpec, names: Mapping[str, str]) -> FaultSpec:
+    """Return the fault with other nodes in its target and its cuts."""
+    return replace(node_references.with_targets(fault, lambda name: names.get(name, name)), options=fault.options)
 
 
 def with_targets(scenario: Scenario) -> Scenario:
@@ -102,7 +100,7 @@ def _seated(steps: Sequence[Step], homes: Mapping[int, str]) -> Iterator[Step]:
         yield step if step.client in seated else replace(step, node=homes[step.client])
 
 
-def _names_in(fault: FaultSpec) -> Iterable[str]:
+def names_in(fault: FaultSpec) -> Iterable[str]:
     targets = fault.target if isinstance(fault.target, tuple) else ()
     return dict.fromkeys((*targets, *(end for link in fault.cuts or () for end in link)))
 
@@ -130,7 +128,7 @@ def _with_drawn_nodes(scenario: Scenario, planned: Scenario, timeline: Timeline)
     for plan in fault_plan.plan(planned):
         spec = plan.spec
         fault = happened.get(plan.id)
-        if fault is None or fault.kind != spec.fault or not spec.uses_signals or list(_names_in(spec)):
+        if fault is None or fault.kind != spec.fault or not spec.uses_signals or list(names_in(spec)):
             continue
         if spec.needs_leader and _leader_at(fault.start_s, timeline) != timeline.leaders[0].node:
             continue  # the next election may have another winner
@@ -147,7 +145,7 @@ def _with_leader_targets(scenario: Scenario, timeline: Timeline) -> Scenario:
     if uses(replace(scenario, nemesis=tuple(faults))):
         leader = timeline.leaders[0].node
         for position, fault in enumerate(scenario.nemesis):
-            if leader in _names_in(fault):
+            if leader in names_in(fault):
                 faults[position] = fault
                 break
     return replace(scenario, nemesis=tuple(faults))
@@ -169,7 +167,7 @@ def _first_uses_s(scenario: Scenario, events: Sequence[Event], timeline: Timelin
     moments: list[tuple[str, float]] = []
     for spec in scenario.nemesis:
         start_s = _start_s(spec, scenario.node_names(), timeline)
-        moments += [(name, start_s) for name in _names_in(spec)]
+        moments += [(name, start_s) for name in names_in(spec)]
     homes = _client_nodes(scenario)
     for event in events if homes else ():
         if isinstance(event.process, int) and (node := homes.get(timeline.client(event.process))):
@@ -183,7 +181,7 @@ def _start_s(spec: FaultSpec, nodes: Sequence[str], timeline: Timeline) -> float
     """Return when a fault began. One that waits for an event is recognized by its kind and its nodes."""
     if not spec.waits_for and spec.when is None:
         return first_start_ns(spec) / NANOSECONDS
-    names = list(_names_in(spec))
+    names = list(names_in(spec))
     cuts = set(spec.cuts or _isolating(nodes, names))
     for fault in timeline.faults:
         if fault.kind == spec.fault and (set(fault.targets) == set(names) or set(fault.cuts) == cuts):
@@ -208,8 +206,7 @@ def _kind(node: str, used_s: float, timeline: Timeline, earlier: Mapping[str, st
 
 def _role_names(kinds: Mapping[str, str], scenario: Scenario) -> dict[str, str]:
     """Return a name for the role of each node, such as leader1, which nothing else in the scenario has."""
-    others = () if scenario.deployment is None else scenario.deployment.other_services()
-    taken = {*scenario.node_names(), *others, *(fault.id for fault in scenario.nemesis)}
+    taken = {*scenario.node_names(), *scenario.other_services(), *(fault.id for fault in scenario.nemesis)}
     taken |= {step.id for step in scenario.workload.steps or ()}
     names = {}
     for node, kind in kinds.items():

@@ -34,6 +34,7 @@ _AN_IMAGE = "an image, such as redis:7.2"
 _A_SERVICE = "a service's name, or NAME:PORT"
 _COMMON = ("port", "substitute", "variables", "data", "previous", "commands")
 _A_PROBE = "a path such as /leader, {http: PATH, match: REGEX} or {command: COMMAND, match: REGEX}"
+_http_path = value_parsers.matching(r"/[!-~]*", _A_PROBE)
 _PROBES = ("leader", "replica")
 #: The default pattern of `replica`: the two fields of a JSON object, in either order.
 _REPLICA_JSON = r'(?s)\A(?=.*?"position"\s*:\s*"?(?P<position>[\w.]+))(?=.*?"digest"\s*:\s*(?P<digest>"[^"]*"|-?\d+))'
@@ -177,12 +178,6 @@ def _probe(item: Item) -> Probe:
     )
 
 
-def _http_path(item: Item) -> str:
-    if not re.fullmatch(r"/[!-~]*", path := item.text(_A_PROBE)):
-        raise InvalidValueError(item.found(), _A_PROBE)
-    return path
-
-
 def _probe_command(item: Item) -> tuple[str, ...]:
     """Read a list of arguments or, as in a health check, a line for the container's shell."""
     if item.is_empty():
@@ -213,9 +208,7 @@ def _common(fields: Fields) -> dict[str, Any]:
 
 
 def _commands(item: Item) -> tuple[tuple[str, tuple[str, ...]], ...]:
-    if not item.is_mapping():
-        raise InvalidValueError(item.found(), "a mapping such as {compact: [lockctl, compact]}")
-    entries = ((Item(item.document, "", key), Item(item.document, "", value)) for key, value in item.node.value)
+    entries = item.pairs("a mapping such as {compact: [lockctl, compact]}")
     commands = {key.text("a command's name"): _probe_command(value) for key, value in entries}
     for name, words in commands.items():
         if not re.fullmatch(r"[a-z][a-z0-9-]{0,39}", name):
@@ -273,7 +266,7 @@ def _command(item: Item) -> tuple[str, ...]:
 
 def _environment(item: Item) -> tuple[tuple[str, str], ...]:
     if item.is_mapping():
-        entries = ((Item(item.document, "", key), Item(item.document, "", value)) for key, value in item.node.value)
+        entries = item.pairs("a mapping")
         pairs = tuple((key.text("a name"), value.text("a value for each variable")) for key, value in entries)
     else:
         parts = (entry.partition("=") for entry in item.each("NAME=VALUE", value_parsers.text("NAME=VALUE")))
@@ -419,20 +412,20 @@ def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str
 def to_dict(scenario: Scenario) -> dict[str, Any]:
     """Return the scenario's CLUSTER_FIELDS, except `nodes`, as plain YAML data."""
     timeout = scenario.ready_timeout_ns and format_duration(scenario.ready_timeout_ns)
-    tls = scenario.tls and (_given(**asdict(scenario.tls)) or True)
-    fields = _given(auth=_given(**asdict(scenario.auth)), tls=tls, ready_timeout=timeout)
+    tls = scenario.tls and (non_empty(**asdict(scenario.tls)) or True)
+    fields = non_empty(auth=non_empty(**asdict(scenario.auth)), tls=tls, ready_timeout=timeout)
     if (one := for_scenario(scenario)) is None:
         return fields
-    common = _given(port=one.port, substitute=one.substitute, variables=dict(one.variables), data=list(one.data))
-    common |= _given(previous=one.previous, commands={name: list(words) for name, words in one.commands})
+    common = non_empty(port=one.port, substitute=one.substitute, variables=dict(one.variables), data=list(one.data))
+    common |= non_empty(previous=one.previous, commands={name: list(words) for name, words in one.commands})
     for name in _PROBES:
         if (probe := getattr(one, name)) is not None:
-            fields[name] = _given(**asdict(probe) | {"command": list(probe.command)})
+            fields[name] = non_empty(**asdict(probe) | {"command": list(probe.command)})
     if one.image is None:
-        return {"compose": _given(file=list(one.files), services=list(one.services), **common), **fields}
-    image = _given(name=one.image, command=list(one.command), environment=dict(one.environment), **common)
+        return {"compose": non_empty(file=list(one.files), services=list(one.services), **common), **fields}
+    image = non_empty(name=one.image, command=list(one.command), environment=dict(one.environment), **common)
     return {"image": image, **fields}
 
 
-def _given(**fields: Any) -> dict[str, Any]:
+def non_empty(**fields: Any) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value}

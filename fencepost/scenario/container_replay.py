@@ -113,16 +113,11 @@ def portable(scenario: Scenario, adapter_folder: Path | None) -> Scenario:
     if adapter_folder is not None and adapter_folder.is_relative_to(project):
         base = adapter_folder
 
-    def relative(file: str | None) -> str | None:
-        return os.path.relpath(file, base) if file and Path(file).is_relative_to(project) else file
+    def relative(file: str) -> str:
+        return os.path.relpath(file, base) if Path(file).is_relative_to(project) else file
 
-    tls, auth = scenario.tls, scenario.auth
-    return replace(
-        scenario,
-        deployment=replace(deployment, files=tuple(os.path.relpath(file, base) for file in deployment.files)),
-        tls=tls and replace(tls, ca=relative(tls.ca), cert=relative(tls.cert), key=relative(tls.key)),
-        auth=replace(auth, password_file=relative(auth.password_file)),
-    )
+    files = tuple(os.path.relpath(file, base) for file in deployment.files)
+    return replace(scenario.with_credential_paths(relative), deployment=replace(deployment, files=files))
 
 
 def _moved(file: str, old: Path, new: Path) -> str:
@@ -132,12 +127,10 @@ def _moved(file: str, old: Path, new: Path) -> str:
 def _with_keys(scenario: Scenario, old: Path, new: Path) -> Scenario:
     """Move the certificates and the password file along with the project, where they exist there."""
 
-    def follow(file: str | None) -> str | None:
-        return _moved(file, old, new) if file and os.path.isfile(_moved(file, old, new)) else file
+    def follow(file: str) -> str:
+        return _moved(file, old, new) if os.path.isfile(_moved(file, old, new)) else file
 
-    tls = scenario.tls
-    tls = tls and replace(tls, ca=follow(tls.ca), cert=follow(tls.cert), key=follow(tls.key))
-    return replace(scenario, tls=tls, auth=replace(scenario.auth, password_file=follow(scenario.auth.password_file)))
+    return scenario.with_credential_paths(follow)
 
 
 def _is_complete(stored: Path) -> bool:

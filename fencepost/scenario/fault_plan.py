@@ -8,7 +8,7 @@ from cluster import places, systems
 from cluster.container_spec import ADD_MEMBER, REMOVE_MEMBER, TRANSFER
 from cluster.places.base import DISK_FAULTS, Capability, lacking, usable
 from cluster.places.ssh.hosted_service import HostedService
-from cluster.systems.base import MAIN_PORT, Feature, data_files, other_ports
+from cluster.systems.base import Feature
 from cluster.systems.base import roles as system_roles
 from cluster.systems.server import reports_leader
 from fencepost.scenario import adapters
@@ -77,16 +77,6 @@ def lacking_features(scenario: Scenario) -> Lacking:
         no_fuse = Unavailable(f"which needs FUSE, but {problem}", "another fault, or a machine with FUSE")
         found |= dict.fromkeys(DISK_FAULTS, no_fuse) if problem else {}
     return found
-
-
-def ports(scenario: Scenario) -> tuple[str, ...]:
-    """Return the names of the system's ports. Raises UnknownNameError."""
-    return MAIN_PORT, *other_ports(systems.create(scenario.system, scenario.mutant))
-
-
-def files(scenario: Scenario) -> Sequence[str] | None:
-    """Return the names of a node's data files, or None if they are unknown. Raises UnknownNameError."""
-    return data_files(systems.create(scenario.system, scenario.mutant))
 
 
 def roles(scenario: Scenario) -> Sequence[str]:

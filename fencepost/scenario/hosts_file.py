@@ -5,7 +5,6 @@ from __future__ import annotations
 import getpass
 import ipaddress
 import os
-import re
 import socket
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -20,7 +19,9 @@ from cluster.places.ssh.hosted_service import HostedService
 from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import replay_code_lookup
 from fencepost.scenario.model import Scenario
-from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, Problem, ScenarioError, open_yaml
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.value_parsers import matching
+from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, open_yaml
 
 #: Fields that can be set for all hosts and overridden for one.
 COMMON_FIELDS = ("port", "user", "key", "sudo", "systemd", "node_port", "python", "folder", "known_hosts", "ssh_config")
@@ -30,11 +31,11 @@ FIELDS = ("hosts", *COMMON_FIELDS)
 NO_HOSTS: tuple[Host, ...] = ()
 
 _PORTS = (1, 65_535)
-#: These patterns exclude characters that are special in a shell or a path.
-_USER = re.compile(r"[A-Za-z_][A-Za-z0-9_.@$-]{0,63}")
-_ADDRESS = re.compile(r"[A-Za-z0-9][A-Za-z0-9.:%_-]{0,252}")
-
 _AN_ADDRESS = "a host name or IP address, such as 10.0.0.1 or lab1.example.org"
+#: These patterns exclude characters that are special in a shell or a path.
+_user = matching(r"[A-Za-z_][A-Za-z0-9_.@$-]{0,63}", "the name of a user")
+_address = matching(r"[A-Za-z0-9][A-Za-z0-9.:%_-]{0,252}", _AN_ADDRESS)
+
 _AN_IP = "the IP address at which the other nodes reach this one"
 
 
@@ -58,20 +59,12 @@ def relocated(scenario: Scenario, run: RunFolder) -> Scenario:
     return scenario
 
 
-def read_path(item: Item, folder: Path) -> str:
-    """Read the `hosts` field of a file in `folder`, and return the absolute path of the hosts file."""
-    return os.path.abspath(folder / os.path.expanduser(item.text("the path of a hosts file")))
-
-
 def load(path: Path) -> tuple[Host, ...]:
     """Read a hosts file. Raises ScenarioError with every problem that was found."""
     root = open_yaml(path, "a hosts file")
-    try:
-        fields = root.fields(FIELDS)
-        common = _common(fields, path.parent, {})
-        hosts = fields.need("hosts", lambda item: _hosts(item, path.parent, common), NO_HOSTS, "a list of hosts")
-    except InvalidValueError as wrong:
-        raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
+    fields = root.top_fields(FIELDS)
+    common = _common(fields, path.parent, {})
+    hosts = fields.need("hosts", lambda item: _hosts(item, path.parent, common), NO_HOSTS, "a list of hosts")
     root.document.finish()
     return hosts
 
@@ -128,37 +121,13 @@ def _common(fields: Fields, folder: Path, before: dict[str, Any]) -> dict[str, A
         "sudo": Item.boolean,
         "systemd": Item.boolean,
         "node_port": lambda item: item.integer(*_PORTS),
-        "python": _text("a command, such as python3.11"),
-        "folder": _text("a directory path without spaces or colons", ":"),
-        "known_hosts": lambda item: _path(item, folder),
+        "python": matching(r"(?!-)\S+", "a command, such as python3.11"),
+        "folder": matching(r"(?!-)[^\s:]+", "a directory path without spaces or colons"),
+        "known_hosts": lambda item: Path(value_parsers.path(folder)(item)),
         "ssh_config": lambda item: _file(item, folder, "the path of an OpenSSH configuration"),
     }
     given = {name: fields.get(name, parse, None) for name, parse in parsers.items()}
     return before | {name: value for name, value in given.items() if value is not None}
-
-
-def _text(remedy: str, unfit: str = "") -> Callable[[Item], str]:
-    def parse(item: Item) -> str:
-        text = item.text(remedy)
-        if not text or text.startswith("-") or any(letter.isspace() or letter in unfit for letter in text):
-            raise InvalidValueError(item.found(), remedy)
-        return text
-
-    return parse
-
-
-def _user(item: Item) -> str:
-    remedy = "the name of a user"
-    if not _USER.fullmatch(item.text(remedy)):
-        raise InvalidValueError(item.found(), remedy)
-    return item.text(remedy)
-
-
-def _address(item: Item) -> str:
-    address = item.text(_AN_ADDRESS)
-    if not _ADDRESS.fullmatch(address):
-        raise InvalidValueError(item.found(), _AN_ADDRESS)
-    return address
 
 
 def _ip(item: Item) -> str:
@@ -187,13 +156,8 @@ def _usable(address: str) -> str:
     return str(parsed)
 
 
-def _path(item: Item, folder: Path) -> Path:
-    text = item.text("the path of a file")
-    return Path(os.path.abspath(folder / os.path.expanduser(text)))
-
-
 def _file(item: Item, folder: Path, remedy: str) -> Path:
-    path = _path(item, folder)
+    path = Path(value_parsers.path(folder)(item))
     if not path.is_file():
         raise InvalidValueError(f"{str(path)!r}, which is not a file", remedy)
     return path

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TypeVar
@@ -199,18 +199,27 @@ class Scenario:
     #: The capabilities that its hosts rule out, with the reasons, if a test has asked them. It is not part of the file.
     unavailable: Mapping[Capability, str] = field(default_factory=dict, compare=False)
 
+    def with_credential_paths(self, move: Callable[[str], str]) -> Scenario:
+        """Return the scenario with `move` applied to the paths of its certificates and its password file."""
+        tls, password = self.tls, self.auth.password_file
+        if tls is not None:
+            ca, cert, key = (file and move(file) for file in (tls.ca, tls.cert, tls.key))
+            tls = replace(tls, ca=ca, cert=cert, key=key)
+        return replace(self, tls=tls, auth=replace(self.auth, password_file=password and move(password)))
+
     def node_names(self) -> tuple[str, ...]:
         """Return the names of the Compose services that are the nodes, or else n1, n2, ..."""
         services = None if self.deployment is None else self.deployment.node_names()
         return services if services and len(services) == self.nodes else node_names(self.nodes)
 
+    def other_services(self) -> Sequence[str]:
+        return () if self.deployment is None else self.deployment.other_services()
+
     def with_service_names(self) -> Scenario:
         """Return the scenario with its nodes spelled as in `node_names`. n1, n2, ... name them by position."""
         nodes = self.node_names()
-        others = () if self.deployment is None else self.deployment.other_services()
-        spelled = {name.lower(): name for name in (*others, *nodes)} | dict(
-            zip(node_names(self.nodes), nodes, strict=True)
-        )
+        spelled = {name.lower(): name for name in (*self.other_services(), *nodes)}
+        spelled.update(zip(node_names(self.nodes), nodes, strict=True))
 
         def spell(name: str) -> str:
             return name if name in self.roles else spelled.get(name, name)

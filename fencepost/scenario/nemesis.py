@@ -28,9 +28,8 @@ FAULT_OPTIONS = tuple(sorted({name for kind in KINDS.values() for name in kind.p
 
 def read_roles(item: Item) -> dict[str, str]:
     """Read what each role asks for. Like those of nodes, the names of roles ignore case."""
-    if not item.is_mapping():
-        raise InvalidValueError(item.found(), "a kind of node for each name, such as {old: leader, new: leader}")
-    names = [Item(item.document, "", key).name().lower() for key, _ in item.node.value]
+    entries = item.pairs("a kind of node for each name, such as {old: leader, new: leader}")
+    names = [key.name().lower() for key, _ in entries]
     fields = item.fields(names)
     for name in names:
         if not _ROLE.fullmatch(name):

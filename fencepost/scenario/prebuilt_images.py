@@ -41,9 +41,6 @@ class Prebuilt:
     #: Whether it was made on this machine, so that another cannot pull it.
     is_local: bool = False
 
-    def is_newer_than(self, time_s: float) -> bool:
-        return self.tagged_s >= time_s
-
     def build_command(self, cwd: Path) -> str | None:
         """Return the usual command that builds the image, to be run in `cwd`; None if it cannot be guessed."""
         if self.dockerfile is None:

@@ -26,6 +26,7 @@ from fencepost.scenario.syntax.yaml_document import (
     Item,
     ScenarioError,
     choice,
+    has_any_field,
     one_of,
     open_yaml,
 )
@@ -60,19 +61,11 @@ def find(name: str, folders: Sequence[Path]) -> Adapter:
 
 def is_adapter(file: Path) -> bool:
     """Return whether a YAML file has a field that only an adapter has."""
-    try:
-        root = open_yaml(file, "an adapter")
-    except ScenarioError:
-        return False
-    return any(map(root.has_field, ("command", "wrap", "variants", "server"))) and not _is_scenario(file)
+    return has_any_field(file, "command", "wrap", "variants", "server") and not _is_scenario(file)
 
 
 def _is_scenario(file: Path) -> bool:
-    try:
-        root = open_yaml(file, "an adapter")
-    except ScenarioError:
-        return False
-    return root.has_field("workload") or root.has_field("scenarios")
+    return has_any_field(file, "workload", "scenarios")
 
 
 def read(name: str, file: Path, variant: str = "") -> Adapter:
@@ -98,9 +91,7 @@ def read(name: str, file: Path, variant: str = "") -> Adapter:
 
 
 def _variants(item: Item) -> dict[str, Fields]:
-    if not isinstance(item.node, yaml.MappingNode):
-        raise InvalidValueError(item.found(), "a mapping such as {NAME: {command: ...}}")
-    names = [Item(item.document, item.path, key).text("a name") for key, _ in item.node.value]
+    names = [key.text("a name") for key, _ in item.pairs("a mapping such as {NAME: {command: ...}}")]
     if wrong := [name for name in names if not name.isidentifier()]:
         raise InvalidValueError(repr(wrong[0]), "a name of letters, digits and underscores")
     return {name: one.fields(FIELDS) for name, one in item.fields(names).items.items()}
@@ -208,9 +199,7 @@ def _variable(name: str) -> str:
 
 
 def _environment(item: Item) -> tuple[tuple[str, str], ...]:
-    if not isinstance(item.node, yaml.MappingNode):
-        raise InvalidValueError(item.found(), "a mapping such as {NAME: value}")
-    pairs = [[Item(item.document, item.path, node).text("text") for node in pair] for pair in item.node.value]
+    pairs = [(key.text("text"), value.text("text")) for key, value in item.pairs("a mapping such as {NAME: value}")]
     for name, value in pairs:
         if redaction.is_secret(name, value) and "$" not in value:
             raise InvalidValueError(f"a literal {name}", "$LOCK_PASSWORD or $VARIABLE, because runs store this file")

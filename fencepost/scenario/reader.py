@@ -8,7 +8,7 @@ import unicodedata
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, NamedTuple, get_args
+from typing import Any, get_args
 
 from checker import CLAIMS
 from checker.claims.coverage import MINIMUM_KEYS
@@ -121,29 +121,6 @@ _NEEDED_HOSTS = "the path of a hosts file for the place {place} (`fencepost docs
 _A_SERVER = "HOST:PORT, such as 127.0.0.1:6379"
 NO_CLAIMS: tuple[str, ...] = ()
 _A_NAME = f"a name: one line of at most {NAME_CHARACTERS_MAX} printable characters"
-
-
-class _Assumptions(NamedTuple):
-    clock_error: float = 0.01
-    late_ns: int | None = None
-    settle: str = SETTLE_FROM_LOG
-    leader_changes_max: int | None = None
-    progress_ns: int = PROGRESS_NS
-    overtaking_ns: int = OVERTAKING_NS
-    recovery_ns: int = RECOVERY_NS
-    connects_to: Any = None
-    quorum: Any = None
-    expiry_factor: float | None = None
-
-
-class _Versions(NamedTuple):
-    """The requested versions of library and server.
-
-    A scalar `version:` is stored in `library`, and means the system's version if no library is tested.
-    """
-
-    library: str | None = None
-    server: str | None = None
 
 
 def load(path: Path, *, with_hosts: bool = True) -> Scenario:
@@ -270,10 +247,7 @@ def _read(path: Path) -> tuple[Scenario, Document]:
     if root.has_field("scenarios"):
         remedy = "a scenario (run a suite with `fencepost suite`)"
         raise ScenarioError([Problem(str(path), None, "", "a suite", remedy)])
-    try:
-        return _scenario(root, path), root.document
-    except InvalidValueError as wrong:
-        raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
+    return _scenario(root, path), root.document
 
 
 def override(
@@ -362,7 +336,7 @@ def _validate_hosts(scenario: Scenario, document: Document) -> None:
 
 
 def _scenario(root: Item, path: Path) -> Scenario:
-    fields = root.fields(FIELDS, _GUESSES)
+    fields = root.top_fields(FIELDS, _GUESSES)
     library = fields.get("library", value_parsers.text("the name of a library's adapter, such as redis-py"), None)
     usual = PLACEHOLDER if library is None else LIBRARY_PLACEHOLDER
     test = fields.get("test", lock_test.read, LockTestSpec()) if "test" in fields else None
@@ -395,35 +369,26 @@ def _scenario(root: Item, path: Path) -> Scenario:
     )
     anywhere = "docker" if cluster.deployment else "existing" if "servers" in fields else "local"
     system = _default_system(library, defaults)
-    assumptions = fields.get("assumptions", _assumptions, _Assumptions())
-    versions = fields.get("version", _versions, _Versions())
+    assumptions: dict[str, Any] = fields.get("assumptions", _assumptions, {})
+    versions: dict[str, str | None] = fields.get("version", _versions, {})
     scenario = Scenario(
         name=fields.get("name", _name, path.stem),
         system=fields.get("system", value_parsers.known(systems.names(), "the name of a system"), system),
         library=library,
-        version=versions.library,
-        server_version=versions.server,
+        version=versions.get("library"),
+        server_version=versions.get("server"),
         python=fields.get("python", lambda item: _python(item, library), None),
         mutant=fields.get("mutant", _mutant, None),
         place=place or anywhere,
         servers=fields.get("servers", lambda item: item.each("addresses", credentials.read_server), ()),
-        hosts=fields.get("hosts", lambda item: hosts_file.read_path(item, path.parent), None),
+        hosts=fields.get("hosts", value_parsers.path(path.parent, "a hosts file"), None),
         network=fields.get("network", one_of(NETWORKS), None),
         outside=fields.get("outside", lambda item: item.each("addresses", _server), ()),
         snapshot_every=fields.get("snapshot_every", lambda item: item.integer(SNAPSHOT_EVERY_MIN, COUNT_MAX), None),
         simulation=fields.get("simulation", _simulation, DEFAULT_OPTIONS),
         seed=fields.get("seed", lambda item: item.integer(0, SEED_MAX), 0),
         time_limit_ns=time_limit_ns,
-        clock_error=assumptions.clock_error,
-        late_ns=assumptions.late_ns,
-        leader_changes_max=assumptions.leader_changes_max,
-        progress_ns=assumptions.progress_ns,
-        overtaking_ns=assumptions.overtaking_ns,
-        recovery_ns=assumptions.recovery_ns,
-        settle=assumptions.settle == SETTLE_FROM_LOG,
-        connects_to=assumptions.connects_to,
-        quorum=assumptions.quorum,
-        expiry_factor=assumptions.expiry_factor,
+        **assumptions,
         workload=replace(workload, asks=defaults.asks, handover=defaults.handover),
         nemesis=nemesis,
         recovery=fields.get("recovery", one_of((RECOVER_ALL, RECOVER_QUORUM)), RECOVER_ALL),
@@ -456,13 +421,16 @@ def _python(item: Item, library: str | None) -> str:
     return request
 
 
-def _versions(item: Item) -> _Versions:
+def _versions(item: Item) -> dict[str, str | None]:
+    """Return the requested versions of library and server.
+
+    A scalar `version:` is stored in `library`, and means the system's version if no library is tested.
+    """
     if not item.is_mapping():
-        return _Versions(value_parsers.text("the system's version, or {library: ..., server: ...}")(item))
-    fields = item.fields(("library", "server"))
-    return _Versions(
-        *(fields.get(name, value_parsers.text(f"the {name}'s version"), None) for name in ("library", "server"))
-    )
+        return {"library": item.text("the system's version, or {library: ..., server: ...}")}
+    names = "library", "server"
+    fields = item.fields(names)
+    return {name: fields.get(name, value_parsers.text(f"the {name}'s version"), None) for name in names}
 
 
 def _server(item: Item) -> str:
@@ -479,7 +447,9 @@ def _default_claims(workload: WorkloadSpec, claims: Sequence[str]) -> tuple[str,
     return tuple(claim for claim in claims if claim != "resource" or kinds.uses_resource(workload.kind))
 
 
-def _assumptions(item: Item) -> _Assumptions:
+def _assumptions(item: Item) -> dict[str, Any]:
+    """Return the fields of `Scenario` that `assumptions` sets."""
+
     def parse(error: Item) -> float:
         share = value_parsers.share(error)
         if share >= 1:
@@ -488,18 +458,18 @@ def _assumptions(item: Item) -> _Assumptions:
 
     bounds = "clock_error", "late", "leader_changes", "progress", "overtaking", "recovery"
     fields = item.fields((*bounds, "connects_to", "quorum", "expiry_factor", "settle"))
-    return _Assumptions(
-        fields.get("clock_error", parse, 0.01),
-        fields.get("late", value_parsers.duration_ns, None),
-        fields.get("settle", one_of((SETTLE_FROM_LOG, SETTLE_NOTHING)), SETTLE_FROM_LOG),
-        fields.get("leader_changes", lambda changes: changes.integer(0, COUNT_MAX), None),
-        fields.get("progress", value_parsers.duration_ns, PROGRESS_NS),
-        fields.get("overtaking", value_parsers.duration_ns, OVERTAKING_NS),
-        fields.get("recovery", value_parsers.duration_ns, RECOVERY_NS),
-        fields.get("connects_to", one_of(get_args(ConnectsTo)), None),
-        fields.get("quorum", one_of(get_args(Quorum)), None),
-        fields.get("expiry_factor", _expiry_factor, None),
-    )
+    return {
+        "clock_error": fields.get("clock_error", parse, 0.01),
+        "late_ns": fields.get("late", value_parsers.duration_ns, None),
+        "settle": fields.get("settle", one_of((SETTLE_FROM_LOG, SETTLE_NOTHING)), SETTLE_FROM_LOG) == SETTLE_FROM_LOG,
+        "leader_changes_max": fields.get("leader_changes", lambda changes: changes.integer(0, COUNT_MAX), None),
+        "progress_ns": fields.get("progress", value_parsers.duration_ns, PROGRESS_NS),
+        "overtaking_ns": fields.get("overtaking", value_parsers.duration_ns, OVERTAKING_NS),
+        "recovery_ns": fields.get("recovery", value_parsers.duration_ns, RECOVERY_NS),
+        "connects_to": fields.get("connects_to", one_of(get_args(ConnectsTo)), None),
+        "quorum": fields.get("quorum", one_of(get_args(Quorum)), None),
+        "expiry_factor": fields.get("expiry_factor", _expiry_factor, None),
+    }
 
 
 def _expiry_factor(item: Item) -> float:

@@ -15,7 +15,7 @@ from fencepost.basics.exits import UserError
 #: Directories in the package `workloads`. If two files have the same name, the first wins,
 #: and the other is called FOLDER/NAME.
 FOLDERS = ("scenarios", "field", "stories", "suites")
-_HOME = Path(workloads.__file__).parent
+HOME = Path(workloads.__file__).parent
 
 
 def scenarios() -> Mapping[str, Path]:
@@ -28,7 +28,7 @@ def suites() -> Mapping[str, Path]:
 
 
 def is_shipped(file: Path) -> bool:
-    return file.resolve().is_relative_to(_HOME.resolve())
+    return file.resolve().is_relative_to(HOME.resolve())
 
 
 def resolve(path: Path) -> Path:
@@ -72,6 +72,6 @@ def _may_be_name(path: Path) -> bool:
 def _named(*folders: str) -> dict[str, Path]:
     found: dict[str, Path] = {}
     for folder in folders:
-        for file in sorted((_HOME / folder).glob("*.yaml")):
+        for file in sorted((HOME / folder).glob("*.yaml")):
             found.setdefault(file.stem, file)
     return found

@@ -206,17 +206,10 @@ def _arguments(fields: Fields, verb: str) -> tuple[tuple[str, int | bool], ...]:
 
 def _value(item: Item) -> dict[str, int | bool]:
     fields = item.fields(VALUE_FIELDS)
-    parts: dict[str, int | bool] = {}
-    for name in VALUE_FIELDS:
-        if name in fields:
-            number = _wait_ms if name == "wait_ms" else _part
-            parts[name] = fields.get(name, Item.boolean, True) if name in SWITCHES else fields.get(name, number, 0)
-    return parts
+    return {name: fields.get(name, partial(_argument, name), 0) for name in VALUE_FIELDS if name in fields}
 
 
-def _wait_ms(item: Item) -> int:
-    return item.integer(UNLIMITED, SEED_MAX)
-
-
-def _part(item: Item) -> int:
-    return item.integer(0, SEED_MAX)
+def _argument(name: str, item: Item) -> int | bool:
+    if name in SWITCHES:
+        return item.boolean()
+    return item.integer(UNLIMITED if name == "wait_ms" else 0, SEED_MAX)

@@ -71,8 +71,7 @@ def is_kind(scenario: Scenario, reference: str) -> bool:
     """Return whether a reference means whichever node is of that kind. A Compose service may be named `primary` too."""
     if reference not in roles.KINDS:
         return False
-    services = () if scenario.deployment is None else scenario.deployment.other_services()
-    return reference not in (*scenario.node_names(), *services)
+    return reference not in (*scenario.node_names(), *scenario.other_services())
 
 
 def is_symbolic(scenario: Scenario, reference: str) -> bool:

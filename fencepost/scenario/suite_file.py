@@ -25,15 +25,15 @@ from typing import Any
 
 from cluster import places
 from cluster.places.networks.selection import NAMES as NETWORKS
-from cluster.quantities import A_DURATION, A_RANGE, format_duration, parse_duration_ns, parse_numbers
+from cluster.quantities import A_RANGE, format_duration, parse_numbers
 from fencepost import scenario as scenarios
-from fencepost.scenario import container_fields, hosts_file, lock_test, release_artefacts, shipped
+from fencepost.scenario import container_fields, lock_test, release_artefacts, shipped
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import NODES_MAX, Expectation
 from fencepost.scenario.reader import for_test, load_for
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
-from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of, open_yaml
+from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, has_any_field, one_of, open_yaml
 
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit", "server_version")
@@ -179,26 +179,19 @@ class Suite:
 
 def is_suite(path: Path) -> bool:
     """Return whether the file looks like a suite rather than a scenario; False if it is not YAML."""
-    try:
-        root = open_yaml(path, "a scenario or a suite")
-    except scenarios.ScenarioError:
-        return False
-    return root.has_field("scenarios") or root.has_field("suite")
+    return has_any_field(path, "scenarios", "suite")
 
 
 def load(path: Path) -> Suite:
     """Read a suite file without opening its scenarios. Raises ScenarioError listing every problem."""
     root = open_yaml(path, "a suite")
-    try:
-        fields = root.fields(FIELDS)
-        suite = Suite(
-            fields.get("suite", lambda item: item.text("the suite's name"), path.stem),
-            fields.get("description", lambda item: item.text("a description"), ""),
-            fields.need("scenarios", lambda item: _entries(item, path), (), "a list of scenario files"),
-            fields.get("planted", lambda item: tuple(replace(one, planted=True) for one in _entries(item, path)), ()),
-        )
-    except InvalidValueError as wrong:
-        raise scenarios.ScenarioError([scenarios.Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
+    fields = root.top_fields(FIELDS)
+    suite = Suite(
+        fields.get("suite", lambda item: item.text("the suite's name"), path.stem),
+        fields.get("description", lambda item: item.text("a description"), ""),
+        fields.need("scenarios", lambda item: _entries(item, path), (), "a list of scenario files"),
+        fields.get("planted", lambda item: tuple(replace(one, planted=True) for one in _entries(item, path)), ()),
+    )
     root.document.finish()
     return suite
 
@@ -258,7 +251,7 @@ def _servers(fields: Fields, suite: Path) -> dict[str, Any]:
     if "compose" in fields and "hosts" in fields:
         raise InvalidValueError("both `compose` and `hosts`", "one of them")
     files: tuple[str, ...] = fields.get("compose", lambda item: container_fields.compose_files(item, suite.parent), ())
-    return {"compose": files, "hosts": fields.get("hosts", lambda item: hosts_file.read_path(item, suite.parent), None)}
+    return {"compose": files, "hosts": fields.get("hosts", value_parsers.path(suite.parent, "a hosts file"), None)}
 
 
 def _matrix(item: Item) -> dict[str, tuple[Any, ...]]:
@@ -271,9 +264,7 @@ def _each(read: Callable[[Item], Any], item: Item) -> tuple[Any, ...]:
 
 
 def _seeds(item: Item) -> tuple[int, ...]:
-    if item.is_list():
-        return item.each("seeds", _seed)
-    if "," in item.text(_SEEDS):
+    if item.is_list() or "," in item.text(_SEEDS):
         return item.each("seeds", _seed)
     seeds = value_parsers.parsed(item, parse_numbers, _SEEDS)
     if seeds.stop > SEED_MAX + 1:
@@ -303,18 +294,11 @@ def _file(item: Item, folder: Path) -> Path:
     return tidy if not file.exists() or (tidy.exists() and tidy.samefile(file)) else file
 
 
-def _time_limit_ns(item: Item) -> int:
-    try:
-        return parse_duration_ns(item.text(A_DURATION))
-    except ValueError as problem:
-        raise InvalidValueError(item.found(), str(problem)) from None
-
-
 _READERS: dict[str, Callable[[Item], Any]] = {
     "place": value_parsers.known(places.names(), "the name of a place"),
     "network": one_of(NETWORKS),
     "seed": _seed,
     "nodes": lambda item: item.integer(1, NODES_MAX),
-    "time_limit": _time_limit_ns,
+    "time_limit": value_parsers.time_ns,
     "server_version": value_parsers.text("the server's version"),
 }

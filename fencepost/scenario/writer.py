@@ -22,6 +22,7 @@ from cluster.quantities import (
 from cluster.registry import UnknownNameError
 from cluster.trigger_spec import Trigger
 from fencepost.scenario import adapters, container_fields, container_replay, keepers, lock_test
+from fencepost.scenario.container_fields import non_empty
 from fencepost.scenario.model import (
     OVERTAKING_NS,
     PROGRESS_NS,
@@ -64,41 +65,28 @@ def dump(scenario: Scenario) -> str:
 
 def to_plain(scenario: Scenario) -> dict[str, Any]:
     """Return all of the scenario's fields as plain YAML data."""
-    plain: dict[str, Any] = {"name": scenario.name, "system": scenario.system}
-    if scenario.library is not None:
-        plain["library"] = scenario.library
+    plain = _not_none(name=scenario.name, system=scenario.system, library=scenario.library, version=scenario.version)
     if scenario.server_version is not None:
-        library = {} if scenario.version is None else {"library": scenario.version}
-        plain["version"] = {**library, "server": scenario.server_version}
-    elif scenario.version is not None:
-        plain["version"] = scenario.version
-    if scenario.python is not None:
-        plain["python"] = scenario.python
-    if scenario.mutant is not None:
-        plain["mutant"] = scenario.mutant
-    plain["place"] = scenario.place
-    if scenario.servers:
-        plain["servers"] = list(scenario.servers)
-    plain |= container_fields.to_dict(scenario)
-    if scenario.hosts is not None:
-        plain["hosts"] = scenario.hosts
-    if scenario.network is not None:
-        plain["network"] = scenario.network
-    if scenario.outside:
-        plain["outside"] = list(scenario.outside)
+        plain["version"] = _not_none(library=scenario.version, server=scenario.server_version)
     plain |= {
+        **_not_none(python=scenario.python, mutant=scenario.mutant),
+        "place": scenario.place,
+        **non_empty(servers=list(scenario.servers)),
+        **container_fields.to_dict(scenario),
+        **_not_none(hosts=scenario.hosts, network=scenario.network),
+        **non_empty(outside=list(scenario.outside)),
         "nodes": scenario.nodes,
-        **({} if scenario.snapshot_every is None else {"snapshot_every": scenario.snapshot_every}),
+        **_not_none(snapshot_every=scenario.snapshot_every),
         **({} if scenario.simulation == DEFAULT_OPTIONS else {"simulation": _simulation(scenario.simulation)}),
         "seed": scenario.seed,
         "time_limit": format_duration(scenario.time_limit_ns),
         "assumptions": _assumptions(scenario),
-        **_given(roles=dict(scenario.roles), repeat=scenario.repeat > 1 and scenario.repeat),
+        **non_empty(roles=dict(scenario.roles), repeat=scenario.repeat > 1 and scenario.repeat),
         "workload": plain_workload(scenario.workload) | plain_keepers(scenario),
         "nemesis": [_fault(spec) for spec in scenario.nemesis],
         **({} if scenario.recovery == RECOVER_ALL else {"recovery": scenario.recovery}),
         "checks": list(scenario.checks),
-        **_given(fail_on_log=list(scenario.fail_on_log)),
+        **non_empty(fail_on_log=list(scenario.fail_on_log)),
         "coverage": dict(scenario.coverage),
         "expect": _expectation(scenario.expect),
     }
@@ -155,11 +143,11 @@ def _yaml(pickled: bytes, *, braces: bool) -> str:
 def _assumptions(scenario: Scenario) -> dict[str, Any]:
     late = {} if scenario.late_ns is None else {"late": format_duration(scenario.late_ns)}
     settle = {} if scenario.settle else {"settle": SETTLE_NOTHING}
-    changes = {} if scenario.leader_changes_max is None else {"leader_changes": scenario.leader_changes_max}
+    changes = _not_none(leader_changes=scenario.leader_changes_max)
     bounds = {"progress": scenario.progress_ns, "overtaking": scenario.overtaking_ns, "recovery": scenario.recovery_ns}
     usual = {"progress": PROGRESS_NS, "overtaking": OVERTAKING_NS, "recovery": RECOVERY_NS}
     others = {name: format_duration(ns) for name, ns in bounds.items() if ns != usual[name]}
-    servers = _given(connects_to=scenario.connects_to, quorum=scenario.quorum, expiry_factor=scenario.expiry_factor)
+    servers = non_empty(connects_to=scenario.connects_to, quorum=scenario.quorum, expiry_factor=scenario.expiry_factor)
     return {"clock_error": scenario.clock_error, **late, **changes, **others, **settle, **servers}
 
 
@@ -171,7 +159,7 @@ def _simulation(odd: SimulationOptions) -> dict[str, Any]:
         "entries": odd.append_entries,
         "batch": format_duration(odd.batch_ms * NS_PER_MS) if odd.batch_ms else None,
     }
-    return {name: value for name, value in values.items() if value is not None}
+    return _not_none(**values)
 
 
 def plain_keepers(scenario: Scenario) -> dict[str, int]:
@@ -203,12 +191,9 @@ def plain_workload(spec: WorkloadSpec) -> dict[str, Any]:
         plain["left"] = spec.left
     if spec.shared > 1:
         plain["shared"] = spec.shared
-    if spec.prefix:
-        plain["prefix"] = spec.prefix
-    if spec.wire is not None:
-        plain["wire"] = spec.wire
-    if spec.host_names:
-        plain["host_names"] = True
+    plain |= non_empty(prefix=spec.prefix)
+    plain |= _not_none(wire=spec.wire)
+    plain |= non_empty(host_names=spec.host_names)
     if spec.latency_ms:
         plain["latency"] = format_duration(spec.latency_ms * NS_PER_MS)
     if spec.load:
@@ -219,35 +204,30 @@ def plain_workload(spec: WorkloadSpec) -> dict[str, Any]:
 
 
 def _step(step: Step) -> dict[str, Any]:
-    plain = _given(id=step.id, after=list(step.after))
+    plain = non_empty(id=step.id, after=list(step.after))
     if step.at_ns or not plain:
         plain["at"] = format_duration(step.at_ns)
     if step.is_call:
         plain["client"] = step.client
-    plain |= _given(node=step.node, do=step.do, key=step.key)
-    if step.value:
-        plain["value"] = dict(step.value)
-    if step.grant is not None:
-        plain["grant"] = step.grant
-    if step.when is not None:
-        plain["when"] = _trigger(step.when)
-    if step.lose is not None:
-        plain["lose"] = step.lose
+    plain |= non_empty(node=step.node, do=step.do, key=step.key, value=dict(step.value))
+    plain |= _not_none(grant=step.grant, when=step.when and _trigger(step.when), lose=step.lose)
     if step.retry_ns:
         plain["retry"] = format_duration(step.retry_ns)
-    plain |= _given(until=list(step.until), turns=step.turns, hold=step.hold_ns and format_duration(step.hold_ns))
+    plain |= non_empty(until=list(step.until), turns=step.turns, hold=step.hold_ns and format_duration(step.hold_ns))
     if step.thread is not None:
         plain["thread"] = step.thread
     if step.cancel_ms is not None:
         plain["cancel"] = f"{step.cancel_ms}ms"
-    plain |= _given(slow_files=step.slow_files_ms and f"{step.slow_files_ms}ms", callback_raises=step.callback_raises)
+    plain |= non_empty(
+        slow_files=step.slow_files_ms and f"{step.slow_files_ms}ms", callback_raises=step.callback_raises
+    )
     within = step.within_ns and format_duration(step.within_ns)
-    plain |= _given(needs=list(step.needs), expect=list(step.expect), within=within, must_serve=step.must_serve)
-    return plain | _given(child=step.child, instance=step.instance, reuse=step.reuse)
+    plain |= non_empty(needs=list(step.needs), expect=list(step.expect), within=within, must_serve=step.must_serve)
+    return plain | non_empty(child=step.child, instance=step.instance, reuse=step.reuse)
 
 
-def _given(**fields: Any) -> dict[str, Any]:
-    return {name: value for name, value in fields.items() if value}
+def _not_none(**fields: Any) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def _trigger(moment: Trigger) -> dict[str, Any]:
@@ -256,13 +236,11 @@ def _trigger(moment: Trigger) -> dict[str, Any]:
         plain["grows"] = moment.grows
     if moment.after_ns:
         plain["after"] = format_duration(moment.after_ns)
-    return plain | _given(node=moment.node)
+    return plain | non_empty(node=moment.node)
 
 
 def _fault(spec: FaultSpec) -> dict[str, Any]:
-    plain: dict[str, Any] = {"fault": spec.fault}
-    if spec.shape is not None:
-        plain["shape"] = spec.shape
+    plain = _not_none(fault=spec.fault, shape=spec.shape)
     if spec.target is not None:
         plain["target"] = spec.target if isinstance(spec.target, str) else list(spec.target)
     if spec.cuts is not None:
@@ -274,7 +252,7 @@ def _fault(spec: FaultSpec) -> dict[str, Any]:
     plain |= {name: _option(forms[name], value) for name, value in spec.options}
     if spec.when is not None:
         plain["when"] = _trigger(spec.when)
-    return plain | _given(id=spec.id, step=spec.step, after=list(spec.after), until=list(spec.until))
+    return plain | non_empty(id=spec.id, step=spec.step, after=list(spec.after), until=list(spec.until))
 
 
 def _option(form: Form, value: Any) -> Any:

@@ -11,6 +11,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
+from checker.grouping import grouped
 from fencepost.basics.exits import Exit, worst
 from fencepost.campaigns.locktest import seeded_runs
 from fencepost.scenario import Scenario
@@ -70,10 +71,8 @@ def engine_of(scenario: Scenario, *, sequences: bool = False) -> Engine:
 
 def by_engine(scenarios: Iterable[Scenario], *, sequences: bool = False) -> dict[Engine, list[Scenario]]:
     """Return the scenarios of each engine that has any, in the order in which the engines run."""
-    groups: dict[Engine, list[Scenario]] = {engine: [] for engine in Engine}
-    for scenario in scenarios:
-        groups[engine_of(scenario, sequences=sequences)].append(scenario)
-    return {engine: group for engine, group in groups.items() if group}
+    groups = grouped(scenarios, lambda scenario: engine_of(scenario, sequences=sequences))
+    return {engine: groups[engine] for engine in Engine if engine in groups}
 
 
 def ignored(engine: Engine, given: Collection[str]) -> list[str]:

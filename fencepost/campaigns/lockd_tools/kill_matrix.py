@@ -15,10 +15,8 @@ import textwrap
 import time
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
-from importlib import resources
-from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
@@ -28,7 +26,7 @@ from fencepost.campaigns.fuzzing.simulated import fuzz_scheduler
 from fencepost.campaigns.fuzzing.simulated.fuzz import Job, JobResult, run_job
 from fencepost.campaigns.fuzzing.simulated.variants import SHORT_FROM
 from fencepost.campaigns.lockd_tools import model_checking
-from fencepost.scenario import Scenario, load
+from fencepost.scenario import Scenario, load, shipped
 from fencepost.workers.job_dispatch import Dispatcher
 from fencepost.workers.worker_pools import Engine, abandon
 
@@ -130,9 +128,6 @@ class MutantSearch:
     def last_seed(self) -> int:
         return self.first_seed + self.seeds - 1
 
-    def to_dict(self) -> dict[str, Any]:
-        return {name: getattr(self, name) for name in self.__slots__}
-
 
 def all_names() -> list[str]:
     return sorted(MUTANTS)
@@ -140,7 +135,7 @@ def all_names() -> list[str]:
 
 def scenarios_for(mutant: str) -> list[Scenario]:
     """Return the scenarios aimed at a mutant, or else the default ones of `fuzz`. Raises ScenarioError."""
-    folder = Path(str(resources.files("workloads"))) / "scenarios"
+    folder = shipped.HOME / "scenarios"
     if mutant in TARGETED_SCENARIOS:
         return [load(folder / f"{name}.yaml") for name in TARGETED_SCENARIOS[mutant]]
     return fuzz_scheduler.shipped()
@@ -176,15 +171,12 @@ def search_mutant(
         for scenario in scenarios:
             ran = run(replace(scenario, mutant=mutant), first_seed + number)
             runs += 1
-            if ran.failure is not None:
-                # A harness failure, such as a mutant that never serves, counts as a detection.
+            # A harness failure, such as a mutant that never serves, counts as a detection.
+            claims = ran.violated if ran.failure is None else ("harness",)
+            if claims:
                 took = clock() - started
-                headline = _headline(ran.failure)
-                return MutantSearch(mutant, scenario.name, number + 1, took, ("harness",), headline, first_seed, runs)
-            if ran.violated:
-                took = clock() - started
-                headline = _headline(ran.message)
-                return MutantSearch(mutant, scenario.name, number + 1, took, ran.violated, headline, first_seed, runs)
+                headline = _headline(ran.failure or ran.message)
+                return MutantSearch(mutant, scenario.name, number + 1, took, claims, headline, first_seed, runs)
     names = ", ".join(one.name for one in scenarios)
     return MutantSearch(mutant, names, seeds, clock() - started, (), "", first_seed, runs)
 
@@ -203,9 +195,6 @@ class Trace:
     events: int
     states: int
     seconds: float
-
-    def to_dict(self) -> dict[str, Any]:
-        return {name: getattr(self, name) for name in self.__slots__}
 
 
 def trace(mutant: str) -> Trace | None:
@@ -263,8 +252,8 @@ class Row:
         return {
             "mutant": self.mutant,
             "found": self.found,
-            "hunts": [hunt.to_dict() for hunt in self.hunts],
-            "trace": None if self.trace is None else self.trace.to_dict(),
+            "hunts": [asdict(hunt) for hunt in self.hunts],
+            "trace": None if self.trace is None else asdict(self.trace),
         }
 
     @classmethod

@@ -47,13 +47,11 @@ class Checkpoints:
         self._stored = set[Hashable]()
         self._writing = threading.Lock()
         self._is_closed = False
-        #: The bug IDs for which a suite already has a story.
-        self.known: Collection[str] = ()
-        self.findings: Mapping[str, Path] = {}
+        self.filed = Filed()
 
     def is_due(self, so_far: LockTestResult) -> bool:
         # A further ID of a known bug would be reduced again, unless the suite is asked about it.
-        has_further_ids = bool(self.known) and any(part.id not in self._stored for part in so_far.parts)
+        has_further_ids = bool(self.filed.told) and any(part.id not in self._stored for part in so_far.parts)
         return has_further_ids or not _symptoms(so_far) <= self._stored
 
     def store(self, so_far: LockTestResult, *, even_if_known: bool = False) -> None:
@@ -79,7 +77,7 @@ class Checkpoints:
         bug_entries.store(so_far, folder.path)
         write_test(folder, so_far)
         if self._file_bugs is not None:
-            self.known, self.findings = self._file_bugs(Outcome(self.scenario, folder, merged(so_far, [])))
+            self.filed = self._file_bugs(Outcome(self.scenario, folder, merged(so_far, [])))
 
 
 def _symptoms(test: LockTestResult) -> set[Hashable]:

@@ -240,7 +240,7 @@ class _Test:
                     summary.show_confirmed(failure, console)
                 printed |= ids
             self.progress.bugs = len(so_far.failures)
-            if self._stories.wanted(so_far, log, self.checkpoints.known):
+            if self._stories.wanted(so_far, log, self.checkpoints.filed.told):
                 self._keep_time_for_stories()
             if self._exit_first and any(part.tolerated is None for part in so_far.parts):
                 work.cancel()
@@ -263,8 +263,8 @@ class _Test:
             return
         so_far = self._summarize(self._state)
         self.checkpoints.store(self._campaign.replayable(so_far, self.checkpoints.scenario), even_if_known=True)
-        self._stories.findings = self.checkpoints.findings
-        wanted = self._stories.wanted(so_far, log, self.checkpoints.known)
+        self._stories.findings = self.checkpoints.filed.findings
+        wanted = self._stories.wanted(so_far, log, self.checkpoints.filed.told)
         with self.progress.narrated("trying short stories"):
             self._stories.find(
                 wanted, self._deadline_s, self.interrupts, lambda line: console.print(Text(indented(line)))

@@ -41,7 +41,7 @@ def expect_current_images(scenario: Scenario, warn: Callable[[str], object], *, 
     state = repository / git(repository, "rev-parse", "--git-dir")
     # Where references are kept in a reftable, the file HEAD never changes.
     checkout_s = max(file.stat().st_mtime for file in (state / "HEAD", *state.glob("reftable/tables.list")))
-    old = [one for one in prebuilt_images.of(scenario, repository) if not one.is_newer_than(checkout_s)]
+    old = [one for one in prebuilt_images.of(scenario, repository) if one.tagged_s < checkout_s]
     if own := [one for one in old if one.own]:
         stale = f"the image {own[0].name} was not built after this commit was checked out"
         if not built:

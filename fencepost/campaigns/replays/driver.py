@@ -12,7 +12,6 @@ from pathlib import Path
 
 from rich.console import Console
 
-from checker.history import Event
 from fencepost.basics.exits import Exit, UserError
 from fencepost.campaigns.replays import assignments, promise_changes, reports
 from fencepost.campaigns.replays.decision import (
@@ -26,7 +25,7 @@ from fencepost.campaigns.replays.decision import (
     varies_by_seed,
 )
 from fencepost.campaigns.replays.terminal import Display
-from fencepost.campaigns.replays.trial import Shown, Trial, judge
+from fencepost.campaigns.replays.trial import Shown, judge
 from fencepost.campaigns.replays.workers import Workers
 from fencepost.results.evidence import SAMPLE, Evidence, Risk
 from fencepost.results.gap import Gap, Kind
@@ -37,19 +36,6 @@ from fencepost.scenario.reproduces import Reproduces
 
 #: The runs that a cluster gets for each one that counts. An election has the needed winner about every other time.
 TRIES = 4
-
-
-def try_once(
-    scenario: Scenario,
-    bug: Reproduces,
-    store: Path,
-    *,
-    until: float = math.inf,
-    enough: Callable[[Event], str | None] | None = None,
-) -> Trial:
-    """Run the scenario quietly on a fresh cluster, until it shows the bug or has run `enough`. Raises UserError."""
-    quiet = Console(quiet=True)
-    return judge(runner.run(scenario, store, quiet, summary=False, stop_at=bug.checks, until=until, enough=enough), bug)
 
 
 def replay(

@@ -13,6 +13,7 @@ from checker.history import NEMESIS, Event
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost.campaigns.fuzzing.simulated.simulated_run import SimulatedRun
 from fencepost.scenario import Scenario, keepers
+from fencepost.scenario.by_role import names_in
 from fencepost.scenario.story import is_story
 from nemesis.spec import FOR_NS_MIN, FaultSpec, first_start_ns
 from workloads.scripted_steps import ACTIONS
@@ -224,7 +225,7 @@ def fewer_nodes(run: SimulatedRun) -> Iterator[Scenario]:
 
 def _renamed(scenario: Scenario, nodes: int) -> Scenario:
     names = scenario.node_names()
-    mentioned = dict.fromkeys(name for fault in scenario.nemesis for name in _named_nodes(fault) if name in names)
+    mentioned = dict.fromkeys(name for fault in scenario.nemesis for name in names_in(fault) if name in names)
     kept = dict.fromkeys([*mentioned, *names])
     new = {name: names[number % nodes] for number, name in enumerate(kept)}
     faults = [_with_nodes(fault, new) for fault in scenario.nemesis]
@@ -233,13 +234,6 @@ def _renamed(scenario: Scenario, nodes: int) -> Scenario:
         return replace(scenario, nodes=nodes, nemesis=tuple(faults))
     where = {client: names.index(new[names[client % len(names)]]) for client in {step.client for step in steps}}
     return _with_clients(replace(scenario, nodes=nodes, nemesis=tuple(faults)), where)
-
-
-def _named_nodes(fault: FaultSpec) -> Iterator[str]:
-    if not isinstance(fault.target, str | None):
-        yield from fault.target
-    for link in fault.cuts or ():
-        yield from link
 
 
 def _with_nodes(fault: FaultSpec, new: Mapping[str, str]) -> FaultSpec:
@@ -510,11 +504,8 @@ def simpler_steps(run: SimulatedRun) -> Iterator[Scenario]:
 
 def _below(number: int) -> Iterator[int]:
     """Yield a few smaller candidates for `number`: 1, a quarter, a half, three quarters, and `number` - 1."""
-    tried = set()
-    for smaller in (1, number // 4, number // 2, number * 3 // 4, number - 1):
-        if 1 <= smaller < number and smaller not in tried:
-            tried.add(smaller)
-            yield smaller
+    candidates = dict.fromkeys((1, number // 4, number // 2, number * 3 // 4, number - 1))
+    return (smaller for smaller in candidates if 1 <= smaller < number)
 
 
 def _parts(whole: Sequence[T]) -> Iterator[list[T]]:

@@ -256,15 +256,3 @@ def size(run: SimulatedRun) -> str:
 def measures(run: SimulatedRun) -> tuple[int, int, int]:
     """Return the run's numbers of faults, operations and nodes."""
     return len(run.scenario.nemesis), operations(run), run.scenario.nodes
-
-
-__all__: Sequence[str] = (
-    "Attempt",
-    "NothingToShrinkError",
-    "Shrinker",
-    "Step",
-    "attempt",
-    "measures",
-    "operations",
-    "size",
-)

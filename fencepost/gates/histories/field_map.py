@@ -22,7 +22,7 @@ from checker.recordings.logs.field_map import (
 )
 from fencepost.basics.exits import UserError
 from fencepost.scenario.syntax import value_parsers
-from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, Problem, ScenarioError, one_of, open_yaml
+from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of, open_yaml
 
 T = TypeVar("T")
 
@@ -57,10 +57,7 @@ def load(path: Path) -> FieldMap:
     elif not path.suffix and not path.exists():
         raise UserError(f"--fields: found {str(path)!r}; expected a YAML file or one of {', '.join(SHIPPED)}")
     root = open_yaml(path, "a field map")
-    try:
-        fields = root.fields(FIELDS)
-    except InvalidValueError as wrong:
-        raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
+    fields = root.top_fields(FIELDS)
     nowhere: Source = ""
     found = FieldMap(
         time=fields.get("time", value_parsers.text(_A_FIELD), DATE),

@@ -58,8 +58,16 @@ class Provenance:
     def add_library(self, adapter: Adapter, environment: venvs.Environment) -> dict[str, Any]:
         """Store the adapter and its packages. Return the `library` section of versions.json. Raises OSError."""
         public_names.add(adapter.file, f"{adapter.module}:{adapter.class_name}", *adapter.packages)
+        promises = adapters.promises(self.scenario)
+        assert promises is not None
+        section = {
+            "name": adapter.name,
+            "folder": str(adapter.root),
+            "promises": promises.to_dict(),
+            "shipped": adapter.root == adapters.SHIPPED.resolve(),
+        }
         if adapter.program is not None:
-            return self._add_program(adapter, adapter.program)
+            return section | self._add_program(adapter, adapter.program)
         installed = venvs.installed(environment.python)
         stored = {}
         for source, wheel in environment.wheels.items():
@@ -77,13 +85,9 @@ class Provenance:
             LIBRARY, source_files.of_module(adapter.file, adapter.root, shadowing), adapter.root
         )
         substitute = stored.get(adapters.substitute(self.scenario) or "")
-        return {
-            "name": adapter.name,
-            "folder": str(adapter.root),
-            "promises": self._promises(),
+        return section | {
             "packages": installed,
             "adapter": f"{adapter.module}:{adapter.class_name}",
-            "shipped": adapter.root == adapters.SHIPPED.resolve(),
             "python": environment.python_version,
             "wheels": [stored.get(package, substitute) for package in adapter.packages if is_folder(package)],
             "substitute": substitute,
@@ -106,19 +110,10 @@ class Provenance:
         self._locations[LIBRARY] = replay_code_lookup.location(adapter.root)
         self._clients.append(identity)
         return {
-            "name": adapter.name,
-            "folder": str(adapter.root),
-            "promises": self._promises(),
             "packages": {identity.name: identity.version} if identity.version else {},
             "adapter": adapter.module,
             "stored_sha256": stored_sha256,
-            "shipped": adapter.root == adapters.SHIPPED.resolve(),
         }
-
-    def _promises(self) -> dict[str, Any]:
-        promises = adapters.promises(self.scenario)
-        assert promises is not None
-        return promises.to_dict()
 
     def add_system(self, system: object) -> None:
         """Store the user's system module, if there is one, and identify the server's program. Raises OSError."""

@@ -49,13 +49,12 @@ def with_stand_ins(fault: FaultSpec, scenario: Scenario) -> FaultSpec:
 
 def _roles(scenario: Scenario) -> Iterator[Problem]:
     nodes = scenario.node_names()
-    services = () if scenario.deployment is None else scenario.deployment.other_services()
     if len(scenario.roles) > len(nodes):
         found = f"{counted(len(scenario.roles), 'role')} for {counted(len(nodes), 'node')}"
         yield Problem("roles", found, "a node for each; `do: lead` makes the node of an earlier role lead again")
     for role, kind in scenario.roles.items():
         path = f"roles.{role}"
-        if role in (*TARGETS, *ROLES, *nodes, *services) or CLIENT.fullmatch(role):
+        if role in (*TARGETS, *ROLES, *nodes, *scenario.other_services()) or CLIENT.fullmatch(role):
             yield Problem(path, f"a role named {role}", "a name that no target, node or client has, such as old")
         elif kind in roles.KINDS:
             yield from _kind(scenario, kind, path)

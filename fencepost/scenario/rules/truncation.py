@@ -14,6 +14,7 @@ from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
 from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.rules.validation import coverage_bounds, rule_violations
+from fencepost.scenario.story_order import fault_words
 from nemesis.spec import FaultSpec, first_start_ns
 from workloads.kinds import OUTLASTED_MS_MAX
 from workloads.spec import WorkloadSpec
@@ -110,5 +111,4 @@ def _faults_past_limit(scenario: Scenario) -> Iterator[int]:
 
 
 def _describe(fault: FaultSpec) -> str:
-    target = ", ".join(fault.target) if isinstance(fault.target, tuple) else fault.target
-    return " ".join(filter(None, [fault.fault, fault.shape, f"of {target}" if target else None]))
+    return fault_words(replace(fault, cuts=None))

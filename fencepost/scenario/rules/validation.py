@@ -22,7 +22,16 @@ from cluster.plurals import counted
 from cluster.quantities import NS_PER_MS, format_duration, plain
 from cluster.registry import UnknownNameError
 from cluster.systems import version_selection
-from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
+from cluster.systems.base import (
+    MAIN_PORT,
+    System,
+    TakesSnapshots,
+    client_nodes,
+    data_files,
+    node_counts,
+    other_ports,
+    promises_of,
+)
 from cluster.systems.server import Server, has_client
 from fencepost.basics.run_folder import RunFolder
 from fencepost.scenario import adapters, container_fields, credentials, fault_plan, story
@@ -374,7 +383,8 @@ def _steps(spec: WorkloadSpec) -> Iterator[RuleViolation]:
 def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
     try:
         capabilities, lacking = fault_plan.capabilities(scenario), fault_plan.lacking_features(scenario)
-        ports, files = fault_plan.ports(scenario), fault_plan.files(scenario)
+        system = systems.create(scenario.system, scenario.mutant)
+        ports, files = (MAIN_PORT, *other_ports(system)), data_files(system)
         roles, has_leader = fault_plan.roles(scenario), fault_plan.has_leader(scenario)
     except UnknownNameError:
         return
@@ -387,7 +397,7 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
         remedy = f"a time limit of at least {format_duration(RANDOM_NS_MIN)}, or a list of faults"
         yield RuleViolation("nemesis", found, remedy, ("nemesis", "time_limit"))
         return
-    services = () if scenario.deployment is None else scenario.deployment.other_services()
+    services = scenario.other_services()
     memory_min = getattr(places.load(scenario.place), "memory_min_bytes", 0)
     for position, written in enumerate(scenario.nemesis):
         path, spec = f"nemesis[{position}]", stories.with_stand_ins(written, scenario)

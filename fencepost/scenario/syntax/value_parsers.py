@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TypeVar
@@ -25,9 +26,18 @@ def text(remedy: str) -> Callable[[Item], str]:
     return lambda item: item.text(remedy)
 
 
-def path(folder: Path) -> Callable[[Item], str]:
+def matching(pattern: str, remedy: str) -> Callable[[Item], str]:
+    def parse(item: Item) -> str:
+        if not re.fullmatch(pattern, written := item.text(remedy)):
+            raise InvalidValueError(item.found(), remedy)
+        return written
+
+    return parse
+
+
+def path(folder: Path, what: str = "a file") -> Callable[[Item], str]:
     """Return a parser that reads a path relative to `folder` and makes it absolute."""
-    return lambda item: os.path.abspath(folder / os.path.expanduser(item.text("the path of a file")))
+    return lambda item: os.path.abspath(folder / os.path.expanduser(item.text(f"the path of {what}")))
 
 
 def known(names: Iterable[str], remedy: str) -> Callable[[Item], str]:

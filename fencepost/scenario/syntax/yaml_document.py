@@ -169,6 +169,19 @@ class Item:
                 fields.unexplained.append(position)
         return fields
 
+    def top_fields(self, allowed: Collection[str], guesses: Mapping[str, str] | None = None) -> Fields:
+        """Read the `fields` of a file's root. Raises ScenarioError if that is not a mapping."""
+        try:
+            return self.fields(allowed, guesses)
+        except InvalidValueError as wrong:
+            raise _unusable(Path(self.document.file), wrong.found, wrong.remedy) from None
+
+    def pairs(self, remedy: str) -> list[tuple[Item, Item]]:
+        """Return the keys and values of a mapping whose keys the user chooses. Raises InvalidValueError."""
+        if not self.is_mapping():
+            raise InvalidValueError(self.found(), remedy)
+        return [(Item(self.document, "", key), Item(self.document, "", value)) for key, value in self.node.value]
+
     def items(self, what: str) -> list[Item]:
         """Read a list of `what`. A single value or comma-separated text also counts. Raises InvalidValueError."""
         if isinstance(self.node, yaml.SequenceNode):
@@ -367,6 +380,14 @@ def open_yaml(path: Path, what: str) -> Item:
     if node is None:
         raise _unusable(path, "an empty file", what)
     return Item(Document(str(path)), "", node)
+
+
+def has_any_field(path: Path, *names: str) -> bool:
+    """Return whether a file has one of these top-level fields; False if it is not YAML."""
+    try:
+        return any(map(open_yaml(path, "a file").has_field, names))
+    except ScenarioError:
+        return False
 
 
 def _read(path: Path, what: str) -> str:

@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import workloads
 from cluster import code_identity, registry, systems, venvs
 from cluster.libraries.program_adapter import Program, matches
 from cluster.pip_requirements import is_folder, split_extras
@@ -18,11 +17,12 @@ from cluster.venvs.wheels import Wheel
 from fencepost.basics import secret_files
 from fencepost.runs.provenance import source_files
 from fencepost.scenario import Scenario, adapters, container_fields, container_replay
+from fencepost.scenario.shipped import HOME, is_shipped
 from fencepost.workers.remote import settings
 from fencepost.workers.remote.settings import text_of
 
 #: The shipped scenarios and adapters, which every worker has.
-SHIPPED = Path(workloads.__file__).resolve().parent
+SHIPPED = HOME.resolve()
 #: A directory that holds more is not one project, such as a home directory. Only the files that are named go along.
 NEARBY_FILES_MAX, NEARBY_BYTES_MAX = 5000, 20_000_000
 
@@ -132,10 +132,6 @@ def import_path(scenario: Scenario) -> list[Path]:
         registry.home(name.partition(":")[0]) for name in (scenario.system, scenario.place) if registry.is_own(name)
     )
     return [home for home in homes if home is not None and not home.name.endswith("-packages")]
-
-
-def is_shipped(path: Path) -> bool:
-    return path.resolve().is_relative_to(SHIPPED)
 
 
 def _sources(scenario: Scenario) -> list[Path]:

@@ -17,9 +17,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from cluster import registry, venvs
-from cluster.systems.credentials import Tls
 from fencepost.scenario import Scenario
-from fencepost.scenario.credentials import Auth
 from fencepost.workers.remote import inputs
 from fencepost.workers.remote.project import File, Project
 
@@ -27,7 +25,6 @@ with contextlib.suppress(ImportError):  # POSIX only, as workers are
     import fcntl
 
 T = TypeVar("T")
-Record = TypeVar("Record", Scenario, Auth, Tls)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,17 +106,11 @@ class _Mover(pickle.Pickler):
 
     def _scenario(self, scenario: Scenario) -> Scenario:
         """Return the scenario with the paths moved that it holds as text."""
-        deployment, tls = scenario.deployment, scenario.tls
-        return replace(
-            self._fields(scenario, "library", "hosts", "subject", "server_version"),
-            deployment=deployment and replace(deployment, files=tuple(map(self._text, deployment.files))),
-            auth=self._fields(scenario.auth, "password_file"),
-            tls=tls and self._fields(tls, "ca", "cert", "key"),
-        )
-
-    def _fields(self, record: Record, *names: str) -> Record:
-        moved: dict[str, Any] = {name: self._text(value) for name in names if (value := getattr(record, name))}
-        return replace(record, **moved)
+        names = "library", "hosts", "subject", "server_version"
+        moved: dict[str, Any] = {name: self._text(value) for name in names if (value := getattr(scenario, name))}
+        if deployment := scenario.deployment:
+            moved["deployment"] = replace(deployment, files=tuple(map(self._text, deployment.files)))
+        return replace(scenario.with_credential_paths(self._text), **moved)
 
     def _text(self, value: str) -> str:
         return str(self._mirror.path(Path(value))) if os.path.isabs(value) else value

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from fencepost.basics.atomic_files import link_or_copy
 from fencepost.runs.store import layout
 from fencepost.workers.remote import inputs
 from fencepost.workers.remote.project import File
@@ -140,7 +141,4 @@ def _is_data(name: Path) -> bool:
 def _link(source: Path, target: Path) -> None:
     target.parent.mkdir(parents=True, exist_ok=True)
     target.unlink(missing_ok=True)
-    try:
-        os.link(source, target)
-    except OSError:  # a file system without hard links
-        File.read(source).write(target)
+    link_or_copy(source, target)

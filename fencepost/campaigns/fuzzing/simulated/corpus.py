@@ -18,7 +18,6 @@ import heapq
 import math
 from collections import Counter
 from collections.abc import Sequence
-from importlib import resources
 from pathlib import Path
 from typing import NamedTuple
 
@@ -27,6 +26,7 @@ from cluster.places.sim.coverage_ids import family_of
 from fencepost.basics.atomic_files import write_text
 from fencepost.campaigns.fuzzing.simulated.fuzz import JobResult
 from fencepost.scenario import Scenario, dump
+from fencepost.scenario.shipped import HOME
 
 #: The number of runs in a corpus.
 SIZE = 40
@@ -45,7 +45,7 @@ class Candidate(NamedTuple):
 
 
 def shipped() -> Path:
-    return Path(str(resources.files("workloads"))) / "corpus"
+    return HOME / "corpus"
 
 
 def file_in(folder: Path, number: int) -> Path:

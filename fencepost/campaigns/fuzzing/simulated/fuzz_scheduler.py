@@ -10,12 +10,11 @@ from __future__ import annotations
 import heapq
 import itertools
 from collections.abc import Iterator, Sequence
-from importlib import resources
-from pathlib import Path
 
 from fencepost.campaigns.fuzzing.simulated import short_variants
 from fencepost.campaigns.fuzzing.simulated.variants import SHORT_FROM, all_seeds, variant
 from fencepost.scenario import Scenario, load
+from fencepost.scenario.shipped import HOME
 
 #: The share of full-length variants: if the user named the scenarios, and for the shipped default set.
 NAMED_SHARE, SHIPPED_SHARE = 0.7, 0.15
@@ -26,7 +25,7 @@ IDLE_RATE, AROUND_S = 10, 2
 
 def shipped() -> list[Scenario]:
     """Return the shipped scenarios that can be simulated and expect no violation. Raises ScenarioError."""
-    folder = Path(str(resources.files("workloads"))) / "scenarios"
+    folder = HOME / "scenarios"
     return [one for one in map(load, sorted(folder.glob("*.yaml"))) if one.library is None and not one.expect.invalid]
 
 

@@ -58,20 +58,16 @@ class SimulatedRun:
         return self.events[-1].time / 1e9 if self.events else 0.0
 
 
+@paused_collector()
 def simulate(scenario: Scenario, *, edges: bool = False) -> SimulatedRun:
     """Simulate and check a scenario whose place is `sim`. Errors in the run are returned as `failure`."""
-    with paused_collector():
-        return _simulate(scenario, edges)
-
-
-def _simulate(scenario: Scenario, note_edges: bool) -> SimulatedRun:
     events: list[Event] = []
     _remove_stale_directories()
     with tempfile.TemporaryDirectory(prefix=f"{_PREFIX}{os.getpid()}-") as folder:
-        run = phases.Run(scenario, RunFolder(Path(folder)), Interrupts(), events.append, _ignore, keeps=False)
+        run = phases.Run(scenario, RunFolder(Path(folder)), Interrupts(), events.append, keeps=False)
         run.narrates = True
         place = run.service.place
-        if note_edges and isinstance(place, SimPlace):
+        if edges and isinstance(place, SimPlace):
             place.note_edges()
         try:
             event_loop.run_until_interrupted(run.run, places.loop_factory(scenario.place))
@@ -83,11 +79,11 @@ def _simulate(scenario: Scenario, note_edges: bool) -> SimulatedRun:
     rules = judging.rules_of(scenario, run.service.system.tokens_span_keys, adapters.promises(scenario))
     rules = Rules(rules.claims, replace(rules.options, prefilter=True))
     results = judging.judge(events, judging.with_evidence(rules, found), parts=False)
-    if not (note_edges and isinstance(place, SimPlace)):
+    if not (edges and isinstance(place, SimPlace)):
         return SimulatedRun(scenario, events, results, run.resolved)
-    edges = place.edges().union(call_edges(events, scenario))
+    reached = place.edges().union(call_edges(events, scenario))
     effort = RUN_STEPS + place.steps() + EVENT_STEPS * len(events)
-    return SimulatedRun(scenario, events, results, run.resolved, edges=edges, effort=effort)
+    return SimulatedRun(scenario, events, results, run.resolved, edges=reached, effort=effort)
 
 
 @functools.cache
@@ -97,7 +93,3 @@ def _remove_stale_directories() -> None:
         pid = folder.name.removeprefix(_PREFIX).partition("-")[0]
         if pid.isdecimal() and not psutil.pid_exists(int(pid)):
             shutil.rmtree(folder, ignore_errors=True)
-
-
-def _ignore(phase: str) -> None:
-    """Ignore a phase change, since there is no progress display."""

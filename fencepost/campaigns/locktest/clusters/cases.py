@@ -116,7 +116,7 @@ class Plan:
         #: The roles that faults are aimed at, the most important first. If there are none, each node gets its turn.
         self.roles = tuple(fault_plan.roles(base)) or ((LEADER, FOLLOWER) if fault_plan.has_leader(base) else ())
         self.placements = lock_states.placements(subject, short=self._short, sharded=_is_sharded(base))
-        self._in_commands = [disk_faults.in_command(name) for name in operator_commands.others(base)]
+        self._in_commands = [disk_faults.in_command(name) for name in fault_plan.commands(base)]
         #: The faults whose disk calls get cases of their own.
         self.recording = () if self._short else (disk_faults.CATCH_UP, disk_faults.ONE, *self._in_commands)
 

@@ -69,7 +69,7 @@ def unmet(round: Round, sharded: bool, evidence: Evidence) -> str | None:
     asks = [evidence.calls(key.id(lock_states.ASK_DURING)) for key in held]
     if (answered := max(_answered(calls[-1:]) for calls in asks)) > min(healing, FOREVER - 1):
         return f"the other nodes did not answer for a held lock {within}"
-    if sharded and not _any_interrupted(asks, evidence.calls(round.settled)):
+    if sharded and not any(_interrupted(calls, evidence.calls(round.settled)) for calls in asks):
         return "none of the held locks was on the target's shard"
     return _outlasted(round, evidence, (answered - start) / NANOSECONDS)
 
@@ -119,10 +119,6 @@ def _interrupted(calls: Sequence[Operation], settled: Sequence[Operation]) -> bo
     """Return whether a step that began with the fault needed a retry, or took much longer than a `settled` one."""
     usual_ns = min(map(_took_ns, settled), default=0)
     return len(calls) > 1 or any(_took_ns(one) >= max(INTERRUPTED_NS, 3 * usual_ns) for one in calls)
-
-
-def _any_interrupted(steps: Sequence[Sequence[Operation]], settled: Sequence[Operation]) -> bool:
-    return any(_interrupted(calls, settled) for calls in steps)
 
 
 def _took_ns(call: Operation) -> int:

@@ -77,10 +77,6 @@ def _declared(base: Scenario) -> list[str]:
     return [] if base.deployment is None else [name for name, _ in base.deployment.commands]
 
 
-def others(base: Scenario) -> list[str]:
-    return fault_plan.commands(base)
-
-
 def _transfers(base: Scenario) -> bool:
     return container_spec.TRANSFER in _declared(base) and fault_plan.has_leader(base)
 
@@ -90,7 +86,7 @@ def faults(base: Scenario) -> list[ClusterFault]:
     found = [TRANSFER] if _transfers(base) else []
     if REMOVE_MEMBER in _declared(base):
         found.append(MEMBERSHIP)
-    return [*found, *map(_of, others(base))]
+    return [*found, *map(_of, fault_plan.commands(base))]
 
 
 def interrupted(base: Scenario) -> list[ClusterFault]:

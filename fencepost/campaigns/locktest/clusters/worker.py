@@ -172,7 +172,7 @@ class _Cluster:
         traced = self.service is None and not scenario.is_deployed
         async with shared_launcher(fork=False, trace=True) if traced else contextlib.nullcontext():
             scenario = _patient(scenario) if self.service is None else scenario
-            run = phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service)
+            run = phases.Run(scenario, folder, interrupts, observe, owner=self.service)
             run.earlier = earlier
             if self.service is not None:
                 run.service.first_grant_budget_s = self._recovery_s

@@ -23,7 +23,7 @@ from fencepost.campaigns.locktest.judging.attempt import Attempt, headline
 from fencepost.campaigns.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.results.bugs.failure import Trigger
 from fencepost.results.bugs.same_bug import Clues
-from fencepost.results.diagnosis import clusters, facts, mistakes, observations
+from fencepost.results.diagnosis import facts, mistakes, observations
 from fencepost.results.diagnosis.blame import Blame
 from fencepost.results.diagnosis.client_traces import Traces
 from fencepost.results.diagnosis.conclusions import conclude
@@ -113,10 +113,6 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
     clues = _with_run_clues(_clues(failure, cause, faultless=faultless), runs, blame)
     clues = dataclasses.replace(clues, requests=frozenset(labels), telling_line=telling_line)
     return Found(failure, cause, confirmation.is_confirmed(log, cause), trigger, clues, runs)
-
-
-def cluster_diagnosis(attempt: Attempt, finding: Finding) -> clusters.Diagnosis | None:
-    return clusters.diagnose(finding, attempt.evidence.history, attempt.promises)
 
 
 def _violation_of(attempt: Attempt, claim: str) -> Finding | None:

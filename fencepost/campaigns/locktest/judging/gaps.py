@@ -9,6 +9,7 @@ from dataclasses import replace
 from checker.chance_counts import Count, of_exclusion
 from checker.chances import verdicts
 from checker.claims.catalog import EXCLUSION
+from checker.grouping import grouped
 from checker.severity import is_safety
 from cluster.plurals import counted
 from fencepost.campaigns.libraries.adapter_checks import CheckStatus
@@ -25,12 +26,8 @@ from fencepost.results.lock_test import Aside, CaseResult, State
 
 def left_out(log: RunLog, omissions: Omissions) -> dict[str, list[Case]]:
     """Return the cases that did not run, by row."""
-    rows: dict[str, list[Case]] = {}
     cases = {skipped.case.name: skipped.case for skipped in omissions.not_run} | omissions.unfinished
-    for name, case in cases.items():
-        if not log.of(name):
-            rows.setdefault(case.row, []).append(case)
-    return rows
+    return grouped((case for name, case in cases.items() if not log.of(name)), lambda case: case.row)
 
 
 def unexercised_rows(log: RunLog, omissions: Omissions) -> dict[str, str]:

@@ -50,9 +50,6 @@ class Omissions:
         """Record that the lock does not work without faults, so that no fault is injected."""
         self.unusable = reason
 
-    def skip(self, case: Case, reason: str, *, blocks: bool) -> None:
-        self.not_run.append(Skipped(case, reason, blocks))
-
     def not_tested(self, row: str, reason: str, *, blocks: bool = False) -> None:
         """Record that a kind of fault cannot be injected here. If it `blocks`, the test is incomplete."""
         self.impossible[row] = Untested(reason, blocks)

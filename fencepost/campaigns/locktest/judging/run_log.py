@@ -65,13 +65,6 @@ class Run:
 
 
 @dataclass(frozen=True, slots=True)
-class BasicRound:
-    """The answers of one round of the basic checks. A second round has a server of its own."""
-
-    answers: Sequence[CheckResult]
-
-
-@dataclass(frozen=True, slots=True)
 class BasicCheck:
     """What all rounds say about one basic check. `answer` is the worst; `again` is None before a second round."""
 
@@ -94,17 +87,25 @@ class RunLog:
 
     def __init__(self, *, forks: bool = False) -> None:
         self._runs: list[Run] = []
-        self._rounds: list[BasicRound] = []
+        #: The answers of each round of the basic checks. A second round has a server of its own.
+        self._rounds: list[Sequence[CheckResult]] = []
         #: By the name of a running case: the cause that it was started to confirm.
         self._confirming: dict[str, Cause | None] = {}
-        self._forks = forks
-        self._forked: tuple[Run, ...] = ()
-        self._perhaps_forked: tuple[Run, ...] = ()
-        self._forgotten = 0
+        #: Whether the clients of first runs are forks of one process, which the lock does not promise to allow.
+        self.forks = forks
+        #: The runs that were removed because they failed only with forked clients.
+        self.forked: tuple[Run, ...] = ()
+        #: The runs whose failure the forks may explain.
+        self.perhaps_forked: tuple[Run, ...] = ()
+        #: The number of random cases that showed nothing new.
+        self.forgotten = 0
         self._forgotten_chances: Chances = {}
-        self._protocol: dict[Situation, list[Request]] = {}
-        self._repeated_checks: dict[str, Attempt] = {}
-        self._reduced: dict[Cause, frozenset[str]] = {}
+        #: The requests that each fault-free trace has recorded.
+        self.protocol: dict[Situation, list[Request]] = {}
+        #: By what a failed basic check tried: the run that repeated its calls. That run only explains the failure.
+        self.repeated_checks: dict[str, Attempt] = {}
+        #: For each cause that shrinking has reduced to a shortest sequence, the topics of that sequence's actions.
+        self.reduced: dict[Cause, frozenset[str]] = {}
 
     # Runs of cases
 
@@ -151,12 +152,7 @@ class RunLog:
         self._forgotten_chances = total([self._forgotten_chances, *(run.attempt.chances for run in self.of(name))])
         self.remove(self.of(name))
         self._confirming.pop(name, None)
-        self._forgotten += 1
-
-    @property
-    def forgotten(self) -> int:
-        """The number of random cases that showed nothing new."""
-        return self._forgotten
+        self.forgotten += 1
 
     @property
     def chances(self) -> dict[str, FaultCounts]:
@@ -168,70 +164,29 @@ class RunLog:
         snapshot = copy.copy(self)
         snapshot.remove(runs)
         snapshot._rounds = list(self._rounds)
-        snapshot._protocol = dict(self._protocol)
+        snapshot.protocol = dict(self.protocol)
         return snapshot
 
     # Forked clients
 
-    @property
-    def forks(self) -> bool:
-        """Whether the clients of first runs are forks of one process, which the lock does not promise to allow."""
-        return self._forks
-
-    @property
-    def forked(self) -> Sequence[Run]:
-        """The runs that were removed because they failed only with forked clients."""
-        return self._forked
-
-    @property
-    def perhaps_forked(self) -> Sequence[Run]:
-        """The runs whose failure the forks may explain."""
-        return self._perhaps_forked
-
     def end_forks(self, forked: Iterable[Run], perhaps_forked: Iterable[Run]) -> None:
         """Note that later clients start separately, and remove what the forks have invalidated."""
-        self._forks = False
-        self._forked = tuple(forked)
-        self._perhaps_forked = tuple(perhaps_forked)
-        self.remove(self._forked)
+        self.forks = False
+        self.forked = tuple(forked)
+        self.perhaps_forked = tuple(perhaps_forked)
+        self.remove(self.forked)
         # The basic checks run again without forks, unless they have corrected a promise that later cases rely on.
         if not self.observed:
             self._rounds = []
 
-    # What traces and shrinking have learnt
-
-    @property
-    def protocol(self) -> Mapping[Situation, list[Request]]:
-        """The requests that each fault-free trace has recorded."""
-        return self._protocol
-
-    def add_trace(self, situation: Situation, requests: list[Request]) -> None:
-        self._protocol[situation] = requests
-
-    @property
-    def reduced(self) -> Mapping[Cause, frozenset[str]]:
-        """For each cause that shrinking has reduced to a shortest sequence, the topics of that sequence's actions."""
-        return self._reduced
-
-    def add_reduction(self, cause: Cause, topics: frozenset[str]) -> None:
-        self._reduced[cause] = topics
-
     # Basic checks
 
     def add_basics(self, answers: Sequence[CheckResult]) -> None:
-        self._rounds.append(BasicRound(answers))
-
-    @property
-    def repeated_checks(self) -> Mapping[str, Attempt]:
-        """By what a failed basic check tried: the run that repeated its calls. That run only explains the failure."""
-        return self._repeated_checks
-
-    def add_repeated_check(self, tried: str, attempt: Attempt) -> None:
-        self._repeated_checks[tried] = attempt
+        self._rounds.append(answers)
 
     @property
     def basics(self) -> list[BasicCheck]:
-        rounds = [{answer.tried: answer for answer in each.answers} for each in self._rounds]
+        rounds = [{answer.tried: answer for answer in each} for each in self._rounds]
         all_tried = dict.fromkeys(tried for each in rounds for tried in each)
         return [_basic_check(number, tried, rounds) for number, tried in enumerate(all_tried, 1)]
 

@@ -38,7 +38,7 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
     def with_details(failure: Failure) -> Failure:
         attempt = attempts[str(failure.folder).rpartition("/")[2]]
         reduction = searcher.log.reduction_of(failure)
-        usual_s = searcher.boot_s + reduction.usual_s(searcher.log.effort)
+        usual_s = searcher.boot_s + reduction.usual_s(searcher.log.seconds)
         replay = _replay(scenario, failure.claim, reduction.kinds, usual_s)
         replays.setdefault(attempt.outcome.folder.repro, {})[failure.claim] = replay
         # A period's further symptoms share its replay, although they may have followed later faults.
@@ -80,7 +80,7 @@ def _needs(reduction: Reduction, searcher: Searcher, usual_s: float) -> str:
     if not kinds:
         return f"only load; seen {counted(reduction.sightings[kinds], 'time')} before any fault"
     times = counted(reduction.sightings.total(), "time")
-    faults = counted(searcher.log.effort.faults.total(), "fault")
+    faults = counted(searcher.log.faults, "fault")
     bound = "at most " if len(kinds) > 1 else ""
     text = f"{bound}{', '.join(listed(kinds))} under load; seen {times} in {faults}, so a replay takes {about(usual_s)}"
     if others := [other for other in reduction.sightings if other.isdisjoint(kinds)]:

@@ -6,7 +6,7 @@ fresh cluster with only those kinds, which tries to confirm a symptom.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
@@ -22,14 +22,6 @@ Kinds = frozenset[str]
 
 def listed(kinds: Kinds) -> tuple[str, ...]:
     return tuple(kind for kind in MOVES if kind in kinds)
-
-
-@dataclass(slots=True)
-class Effort:
-    """The faults and the seconds of all periods, by the kinds of fault that their cluster had had."""
-
-    faults: Counter[Kinds] = field(default_factory=Counter)
-    seconds: defaultdict[Kinds, float] = field(default_factory=lambda: defaultdict(float))
 
 
 @dataclass(slots=True)
@@ -52,6 +44,6 @@ class Reduction:
         self.trials += 1
         return self.kinds
 
-    def usual_s(self, effort: Effort) -> float:
+    def usual_s(self, searched_s: float) -> float:
         """Return the mean seconds of search for each sighting. Periods with more kinds could have shown it too."""
-        return sum(effort.seconds.values()) / self.sightings.total()
+        return searched_s / self.sightings.total()

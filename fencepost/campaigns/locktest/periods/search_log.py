@@ -18,11 +18,12 @@ from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety
 from fencepost.basics.atomic_files import masked_json
 from fencepost.campaigns.locktest.cases.case_scenario import Cause
-from fencepost.campaigns.locktest.judging import confirmation, doubts, failure_marks, failures, root_causes, triggers
+from fencepost.campaigns.locktest.judging import confirmation, doubts, failure_marks, root_causes, triggers
 from fencepost.campaigns.locktest.judging.attempt import Attempt, headline
 from fencepost.campaigns.locktest.judging.run_log import Run, RunLog
-from fencepost.campaigns.locktest.periods.reduction import Effort, Kinds, Reduction, listed
+from fencepost.campaigns.locktest.periods.reduction import Kinds, Reduction, listed
 from fencepost.results.bugs.same_bug import SearchKey, family_of, key_in_search
+from fencepost.results.diagnosis.clusters import diagnose
 from fencepost.results.lock_test import Failure
 
 #: Has a line for each period with a violation, as soon as it is checked.
@@ -39,7 +40,9 @@ class SearchLog:
         self.reductions: dict[SearchKey, Reduction] = {}
         #: The bugs that are failures.
         self.confirmed: set[SearchKey] = set()
-        self.effort = Effort()
+        #: The faults and the seconds of all periods.
+        self.faults = 0
+        self.seconds = 0.0
         #: The directories of the periods that were undecided until a repeat settled that.
         self.settled: list[str] = []
         self._doubted = self._exempted = 0
@@ -60,9 +63,8 @@ class SearchLog:
 
     def add(self, attempt: Attempt, earlier: Sequence[str]) -> None:
         """Take a period. `earlier` has the kinds of fault that its cluster had before it, the latest first."""
-        had = frozenset(kinds_until(attempt, earlier))
-        self.effort.seconds[had] += attempt.seconds
-        self.effort.faults[had] += len(attempt.evidence.timeline.faults)
+        self.seconds += attempt.seconds
+        self.faults += len(attempt.evidence.timeline.faults)
         if attempt.violations:
             self._add_violation(attempt, earlier)
         elif self._log.of(attempt.case.name):
@@ -139,7 +141,8 @@ class SearchLog:
         """Return a cause of its own for each further diagnosis, or a known bug would delete a new one's period."""
         if not cause.safety:
             return cause
-        name = failure_marks.of_diagnosis(attempt, finding, failures.cluster_diagnosis(attempt, finding))[0].what
+        diagnosis = diagnose(finding, attempt.evidence.history, attempt.promises)
+        name = failure_marks.of_diagnosis(attempt, finding, diagnosis)[0].what
         return cause if self._first_diagnoses.setdefault(cause, name) == name else cause._replace(diagnosis=name)
 
     def _write_sighting(self, attempt: Attempt, kinds: Kinds) -> None:

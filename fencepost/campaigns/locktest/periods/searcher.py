@@ -36,7 +36,6 @@ from fencepost.campaigns.locktest.judging.attempt import Attempt, headline
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.campaigns.locktest.periods import modes, periods, quorum
 from fencepost.campaigns.locktest.periods.abandoned_keys import AbandonedKeys
-from fencepost.campaigns.locktest.periods.gaps import Gaps
 from fencepost.campaigns.locktest.periods.next_period import CLUSTER_PERIODS_MAX, Chooser, Cluster, Period
 from fencepost.campaigns.locktest.periods.periods import SHORTEST_S
 from fencepost.campaigns.locktest.periods.reduction import TRIAL_PERIODS, Kinds, listed
@@ -77,8 +76,7 @@ class Searcher:
         self.spec = spec = subject.spec.search
         self._executor = executor
         self._state = state
-        self.totals = Totals(plan.base.seed)
-        self._gaps = Gaps(self.totals, len(plan.nodes))
+        self.totals = Totals(plan.base.seed, len(plan.nodes))
         self._chooser = Chooser(plan, self.totals.situations, replays=spec.kinds is not None)
         self._first: Period | None = None
         self.log = SearchLog(state.log, executor.folder.path, began_s)
@@ -245,7 +243,7 @@ class Searcher:
             record = partial(process.record, earlier=[*cluster.last_calls, *period.demands])
             attempt = await self._executor.run(case, record, own_keys=False)
             del self._unfinished[case.name]
-            self._count(attempt)
+            self.totals.add(attempt)
             self._chooser.learn(cluster, period, attempt)
             is_by_design = False
             try:
@@ -284,10 +282,6 @@ class Searcher:
         elif undecided and self._may_settle(period.case):
             self._repeats.append(period.case)
 
-    def _count(self, attempt: Attempt) -> None:
-        self.totals.add(attempt)
-        self._gaps.add(attempt)
-
     def _may_settle(self, case: Case) -> bool:
         return bool(self._state.log.of(case.name)) and confirmation.wants_repeat(self._state.log, case.name)
 
@@ -318,7 +312,7 @@ class Searcher:
             return None
         else:
             self._periods_left -= 1
-        return self._chooser.with_faults(cluster, number, self._spare_s(), self.totals.faults, self._gaps.in_doubt())
+        return self._chooser.with_faults(cluster, number, self._spare_s(), self.totals.faults, self.totals.in_doubt())
 
     def conclude(self, *, hurried: bool) -> list[Gap]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
@@ -343,7 +337,7 @@ class Searcher:
         """Take a period that the end of the search has cancelled. A wait that was within its bound shows nothing."""
         if attempt.case.name not in self._unfinished:  # it was measuring the quorum
             return
-        self._count(attempt)
+        self.totals.add(attempt)
         if attempt.violations:
             self.log.add(attempt, self._unfinished[attempt.case.name].had)
         elif (outage := _given_up(attempt)) is not None:
@@ -352,15 +346,15 @@ class Searcher:
 
     def _note_gaps(self) -> None:
         omissions = self._state.omissions
-        for kind, reason, blocks in self._gaps.untested(self._kinds):
+        for kind, reason, blocks in self.totals.untested(self._kinds):
             omissions.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)
         if self._chooser.owes_expiry and self.spec.kinds is None:
             omissions.not_tested(EXPIRY, "the search ended before one had to expire")
-        if self._gaps.owes_full_crash and self.spec.kinds is None:
+        if self.totals.owes_full_crash and self.spec.kinds is None:
             omissions.not_tested(FULL_CRASH, "search for longer to see whether locks survive one")
         if self.spec.kinds is None and (missing := self.totals.situations.describe_missing()):
             omissions.note(missing)
-        if shortfall := self._gaps.shortfall(self.plan.subject.promises, with_faults=self.spec.kinds != ()):
+        if shortfall := self.totals.shortfall(self.plan.subject.promises, with_faults=self.spec.kinds != ()):
             self.problems.append(Gap(Kind.TOO_LITTLE, shortfall))
 
 

@@ -227,11 +227,11 @@ class RequestPlan:
         attempt = run.attempt
         state = self._state
         self._traces[situation.name] = run
-        state.log.add_trace(situation, [])
+        state.log.protocol[situation] = []
         if attempt.history is not None:
             wire = attempt.evidence.wire
             clients = attempt.case.scenario.workload.clients
-            state.log.add_trace(situation, baseline_requests.requests(situation, attempt.history, wire, clients))
+            state.log.protocol[situation] = baseline_requests.requests(situation, attempt.history, wire, clients)
             self._explorer.read_trace(situation, run)
             if reason := objects_reusable(attempt.evidence):
                 state.omissions.not_tested("reuse of a lock object", str(reason))

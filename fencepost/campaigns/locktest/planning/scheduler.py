@@ -387,7 +387,7 @@ class Scheduler:
                 continue
             async with shared_launcher(fork=False, trace=True):
                 case = basic_check_cases.case(self._subject, check.name, check.answer)
-                self._state.log.add_repeated_check(check.answer.tried, await self._executor.run(case))
+                self._state.log.repeated_checks[check.answer.tried] = await self._executor.run(case)
 
 
 def _is_awaited(job: Job) -> bool:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from fencepost.campaigns.locktest.cases.case_scenario import Case
 from fencepost.campaigns.locktest.judging import result_aggregation
-from fencepost.campaigns.locktest.judging.omissions import Omissions
+from fencepost.campaigns.locktest.judging.omissions import Omissions, Skipped
 from fencepost.campaigns.locktest.judging.run_log import RunLog
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest
@@ -29,7 +29,7 @@ class LockTestState:
     def skip(self, case: Case, reason: str, *, blocks: bool = True) -> None:
         """Take a case off the agenda. If that `blocks`, the test is incomplete."""
         self.agenda.close(case.name)
-        self.omissions.skip(case, reason, blocks=blocks)
+        self.omissions.not_run.append(Skipped(case, reason, blocks))
 
     def summarize(
         self,

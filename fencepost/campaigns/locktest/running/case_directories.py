@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import logging
-import os
 import shutil
-from pathlib import Path
 
 import checker
 from checker.history import HistoryError
 from fencepost import scenario as scenarios
-from fencepost.basics.atomic_files import write_json, write_text
+from fencepost.basics.atomic_files import link_or_copy, write_json, write_text
 from fencepost.basics.run_folder import RunFolder
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.provenance.versions import versions
@@ -61,10 +59,3 @@ def write_reports(outcome: Outcome, *, on_used_cluster: bool = False) -> None:
         analysis.write_report(outcome.folder.report, events, results, analysis.run_info(outcome))
     except (FileNotFoundError, HistoryError) as problem:
         logger.warning("%s has no report: %s", outcome.folder.path, problem)
-
-
-def link_or_copy(source: str | Path, target: str | Path) -> None:
-    try:
-        os.link(source, target)
-    except OSError:  # a file system without hard links
-        shutil.copy2(source, target)

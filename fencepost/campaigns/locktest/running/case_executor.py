@@ -187,9 +187,7 @@ class Executor:
 
         with self.load.watching(scenario.name) as watch:
             try:
-                run = phases.Run(
-                    scenario, folder, interrupts, observe, lambda _: None, owner=self._owner if shared else None
-                )
+                run = phases.Run(scenario, folder, interrupts, observe, owner=self._owner if shared else None)
                 if shared:
                     run.service.share(self._server)
                 if not case.forks and (processes := run.service.clients.processes):

@@ -86,7 +86,7 @@ class Shrinker:
             if (chain := next(filter(self._reduce, self._chains.values()), None)) is None:
                 break
             self._reduced.append(chain[-1])
-            self._log.add_reduction(chain[-1].cause, actions.topics(chain[-1].recipe.moves))
+            self._log.reduced[chain[-1].cause] = actions.topics(chain[-1].recipe.moves)
             self._waiting = [one for one in self._waiting if one not in chain]
             for longer in chain:
                 longer.run.attribute(longer.cause, chain[-1].cause)

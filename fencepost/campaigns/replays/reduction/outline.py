@@ -11,6 +11,7 @@ from typing import Any
 from checker.faults.traits import Effect, traits
 from checker.operations import LOST
 from cluster.plurals import counted
+from fencepost.scenario.by_role import renamed_fault
 from nemesis import kinds
 from nemesis.partition_shapes import isolate
 from nemesis.spec import CLIENT, FaultSpec
@@ -125,12 +126,7 @@ class Fault:
         return self.start_s <= time_s < self.end_s
 
     def renamed(self, names: Mapping[str, str]) -> Fault:
-        spec = self.spec
-        if isinstance(spec.target, tuple):
-            spec = replace(spec, target=tuple(names.get(name, name) for name in spec.target))
-        if spec.cuts is not None:
-            spec = replace(spec, cuts=tuple((names.get(a, a), names.get(b, b)) for a, b in spec.cuts))
-        return replace(self, spec=spec)
+        return replace(self, spec=renamed_fault(self.spec, names))
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import psutil
+from rich.console import Console
 
 import checker
 from checker import cgroups
@@ -21,12 +22,12 @@ from checker.parallel import usable_cpus
 from checker.timeline import Timeline
 from cluster import places
 from fencepost.basics.exits import UserError
-from fencepost.campaigns.replays.driver import try_once
 from fencepost.campaigns.replays.reduction import trial_end
 from fencepost.campaigns.replays.reduction.lookahead import Wanted
 from fencepost.campaigns.replays.reduction.outline import Outline
 from fencepost.campaigns.replays.reduction.reducer import OutOfTimeError
 from fencepost.campaigns.replays.trial import Shown, Trial, judge
+from fencepost.runs import runner
 from fencepost.runs.event_loop import DaemonThreadExecutor
 from fencepost.runs.interrupts import TIME_WAS_UP
 from fencepost.runs.store import layout
@@ -64,13 +65,16 @@ class Attempt:
 
     def run(self, scenario: Scenario) -> Result:
         began_s = time.monotonic()
+        quiet = Console(quiet=True)
         try:
-            trial = try_once(scenario, self.bug, self.store, until=self.until, enough=self.end)
+            outcome = runner.run(
+                scenario, self.store, quiet, summary=False, stop_at=self.bug.checks, until=self.until, enough=self.end
+            )
         except (ScenarioError, UserError) as problem:
             return str(problem)
-        if trial.outcome.enough == trial_end.REASON:  # it did not stop at a violation
-            trial = judge(replace(trial.outcome, enough=None), self.bug)
-        return Ran(trial, time.monotonic() - began_s)
+        if outcome.enough == trial_end.REASON:  # it did not stop at a violation
+            outcome = replace(outcome, enough=None)
+        return Ran(judge(outcome, self.bug), time.monotonic() - began_s)
 
 
 def width(scenario: Scenario, jobs: int | None) -> int:

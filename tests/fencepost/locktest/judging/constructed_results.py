@@ -126,7 +126,7 @@ def on_cluster(stories, only=(), tolerance=None, faults=None, **promises):
             await schedule(lock, executor, test_state, requests=False)
 
     test_state = LockTestState()
-    test_state.log.add_trace(ACQUIRE, [SimpleNamespace(name="POST", label="POST")])
+    test_state.log.protocol[ACQUIRE] = [SimpleNamespace(name="POST", label="POST")]
     only = ("cluster.no-fault", *only) if only else ()
     return result(CLUSTER, work, test_state, stories, only, tolerance, promises)
 

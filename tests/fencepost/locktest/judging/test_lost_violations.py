@@ -82,7 +82,7 @@ def cluster_result(folder, only, histories, tolerance=None):
     """Return the result of the cluster cases `only` of a lock on three nodes, whose other cases have all held."""
     lock, numbers = cluster_lock(only), itertools.count()
     test_state = LockTestState()
-    test_state.log.add_trace(ACQUIRE, [SimpleNamespace(name="Txn", label="Txn")])
+    test_state.log.protocol[ACQUIRE] = [SimpleNamespace(name="Txn", label="Txn")]
 
     async def start(*_):
         pass
