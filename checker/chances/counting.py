@@ -13,12 +13,13 @@ from checker.chances.occasions import Chance, Occasion, Occasions, answered_at
 from checker.chances.second_holders import SecondHolders
 from checker.claims import sole_holder
 from checker.claims.catalog import CATALOG, missing
+from checker.claims.ghost_locks import KEEPER
 from checker.events import Event
 from checker.excuses import Excuses
 from checker.faults.exemptions import Exemptions
 from checker.grouping import grouped
 from checker.lock.grant_intervals import reentries
-from checker.operations import OPEN, Operation, is_answered, was_leading
+from checker.operations import OPEN, Operation, is_answered, refused, was_leading
 from checker.options import Options
 
 #: The claims that report a wrong answer to each guarantee.
@@ -81,7 +82,10 @@ class Counting:
         first = self._operations[:FIRST_CALLS]
         grants = (call for call in first if call.f == "acquire" and call.outcome == "ok")
         acquire_ns = min((call.last_time - call.invoke.time for call in grants), default=0)
-        holders = SecondHolders(self._exemptions, self._excuses, acquire_ns, strict=self._strict)
+        # Keepers ask for held locks without a wait, so a lock that has refused none of them can only block.
+        has_keepers = any(call.value.get("step") == KEEPER for call in first)
+        blocks = has_keepers and not any(map(refused, self._operations))
+        holders = SecondHolders(self._exemptions, self._excuses, acquire_ns, strict=self._strict, blocks=blocks)
         return self._across_faults(holders) if self._occasions.all else self._without_faults(first, holders)
 
     def _without_faults(self, first: Sequence[Operation], holders: SecondHolders) -> Iterator[Chance]:

@@ -20,6 +20,7 @@ from checker.chance_counts import ONE_HOLDER, Count
 from checker.chances.key_calls import KeyCalls
 from checker.chances.occasions import Chance, Occasion, answered_at
 from checker.claims import mutual_exclusion
+from checker.claims.ghost_locks import KEEPER
 from checker.excuses import Excuses
 from checker.faults.exemptions import RENEWED_WITH_LEFT, Exemptions, Threat, lifetime_ns
 from checker.faults.fault_scope import FOREVER
@@ -27,7 +28,7 @@ from checker.faults.known_limits import CLIENT_CLOCK, CLOSED, LIMITS
 from checker.faults.supposed_grant import SupposedExemptions, as_granted
 from checker.lock.grant_intervals import by_time
 from checker.lock.token_order_exclusion import Overlap
-from checker.operations import Operation, is_shared, thread_of, wait_end
+from checker.operations import OPEN, Operation, is_shared, thread_of, wait_end
 from checker.timeline import NANOSECONDS
 
 #: A waiter has challenged a lock after this long, and after twice the time that an acquire takes anyway.
@@ -48,14 +49,20 @@ class Challenge(NamedTuple):
 
 
 class SecondHolders:
-    """An acquire takes at least `acquire_ns`. With `strict`, a claim is checked that no fault exempts."""
+    """An acquire takes at least `acquire_ns`. With `strict`, a claim is checked that no fault exempts.
 
-    def __init__(self, exemptions: Exemptions, excuses: Excuses | None, acquire_ns: int, *, strict: bool) -> None:
+    A lock that `blocks` makes its rivals wait, whatever limit they gave.
+    """
+
+    def __init__(
+        self, exemptions: Exemptions, excuses: Excuses | None, acquire_ns: int, *, strict: bool, blocks: bool
+    ) -> None:
         self._exemptions = exemptions
         self._supposed = SupposedExemptions(exemptions)
         self._excuses = excuses
         self._waited_ns = max(WAITED_NS_MIN, 2 * acquire_ns)
         self._strict = strict
+        self._blocks = blocks
 
     def without_faults(self, key: KeyCalls, until: int) -> Iterator[Chance]:
         """Yield a chance for each lock that was challenged before the history position `until`."""
@@ -114,7 +121,7 @@ class SecondHolders:
                 moment = rival.last_time, answered_at(rival)
             else:
                 moment = self._has_waited(rival, max(time_ns, rival.invoke.time)), max(position, rival.index)
-                if moment[0] >= min(until_ns, rival.last_time, wait_end(rival)):
+                if moment[0] >= min(until_ns, rival.last_time, OPEN if self._blocks else wait_end(rival)):
                     continue
             holders = self._holders_against(key, rival, moment[0])
             if grant in holders and len(holders) >= self._exemptions.promises.permits:
@@ -122,7 +129,11 @@ class SecondHolders:
 
     def _has_waited(self, waiter: Operation, since: int) -> int:
         """Return when (ns) a call had waited long enough without a fault that can have held it up."""
+        # Such a keeper asks only once it has been served again, so no earlier fault still delays its messages.
+        is_served = self._blocks and waiter.value.get("step") == KEEPER
         while faults := self._exemptions.impacts.delaying(waiter, since + self._waited_ns, since):
+            if is_served and max(fault.end for fault in faults) < waiter.invoke.time:
+                break
             if (since := max(fault.delivered for fault in faults) + 1) >= waiter.last_time:
                 break
         return since + self._waited_ns

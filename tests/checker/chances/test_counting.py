@@ -23,12 +23,15 @@ def refusal(at, process=2):
     return acquire(at, process, "fail held")
 
 
+KEPT = [(1, '1 acquire a lease_ms=8000 wait_ms=0 step="(keeper)"'), (1.01, "1 ok")]
 CHALLENGES = {
     "refused": (acquire(1, 1) + refusal(5), 1),
     "polled": (acquire(1, 1) + refusal(5) + refusal(6) + refusal(7), 1),
     "kept waiting": (acquire(1, 1) + acquire(2, 2, took=5, wait_s=9) + release(6.9, 1), 1),
     "waiting only during the fault": (acquire(1, 1) + acquire(2, 2, took=2.2, wait_s=9) + release(4.1, 1), 0),
     "slow, without a wait": (acquire(1, 1) + acquire(5, 2, took=2) + release(6.9, 1), 0),
+    "blocked by a lock that never refuses": (KEPT + acquire(5, 2, took=2) + release(6.9, 1), 1),
+    "slow, at a lock that can refuse": (KEPT + refusal(2) + acquire(5, 2, took=2) + release(6.9, 1), 0),
     "refused before the fault": (acquire(1, 1) + refusal(2), 0),
     "granted after the fault began": (acquire(3.5, 1) + refusal(5), 0),
     "refused after the lease": (acquire(1, 1) + refusal(10), 0),
@@ -41,6 +44,13 @@ CHALLENGES = {
 @pytest.mark.parametrize(("lines", "chances"), CHALLENGES.values(), ids=CHALLENGES)
 def test_a_lock_counts_once_if_it_was_held_across_the_fault_and_challenged(lines, chances):
     assert of_exclusion(check("mutual-exclusion", KILL + lines, 3, **FIXED).chances, "kill") == Count(chances)
+
+
+@pytest.mark.parametrize(("step", "asked_s", "chances"), [("(keeper)", 5.2, 1), ("(keeper)", 4, 0), ("other", 5.2, 0)])
+def test_a_blocked_keeper_counts_right_after_a_partition(step, asked_s, chances):
+    waits = [(asked_s, f'2 acquire a lease_ms=8000 wait_ms=0 step="{step}"'), (6.5, "2 ok")]
+    lines = [LEADER, *KEPT, *fault("partition", "n2", 2, 5, cuts=apart("n2", "n1 n3")), *waits, *release(6.4, 1)]
+    assert of_exclusion(check("mutual-exclusion", lines, 3, **FIXED).chances, "partition") == Count(chances)
 
 
 @pytest.mark.parametrize(("holders", "chances"), [([1], 0), ([1, 3], 1)])
