@@ -12,12 +12,13 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from checker.claims import acquire_timeouts, fencing
-from checker.claims.catalog import OF_ONE_CALL
+from checker.claims.catalog import EXCLUSION, OF_ONE_CALL
 from checker.error_reasons import Reason
 from checker.faults.traits import Effect, traits
 from checker.run_warnings import message_kind
 from fencepost.results.diagnosis import mistakes
 from fencepost.results.diagnosis.blame import Blame
+from fencepost.results.diagnosis.observations.servers import was_lost_at_restart
 
 #: The weakness of every bug that a search finds after a fault.
 RANDOM_FAULTS = "random faults"
@@ -65,6 +66,8 @@ def of_violation(blame: Blame, function: str = "") -> Iterator[Mark]:
             yield Mark(Basis.MISTAKE, mistake.name)
         else:
             yield Mark(Basis.MISTAKE, mistake.name, sender, function)
+    elif claim in (*EXCLUSION, fencing.CLAIM) and was_lost_at_restart(blame) and not blame.interventions:
+        yield Mark(Basis.SYMPTOM, f"{claim}: lost at a restart")
     if blame.short_lease is not None:
         yield Mark(Basis.SYMPTOM, "a short lease")
     elif claim in OF_ONE_CALL and blame.cited:

@@ -10,7 +10,7 @@ from itertools import takewhile
 from msgspec.structs import replace
 
 from checker import Finding, Promises
-from checker.claims import availability, release_answers
+from checker.claims import availability, fencing, release_answers
 from checker.claims.catalog import EXCLUSION, OF_SEVERAL
 from checker.error_reasons import Reason
 from checker.faults.affected_clients import CLIENT
@@ -327,7 +327,8 @@ class Blame(Exchanges):
     @cached_property
     def foreign_release(self) -> Record | None:
         """The request of another client's release that can have ended the lost grant."""
-        if self.unwritten_grant is not None:  # there was nothing to free
+        # There was nothing to free, or only a token is wrong, and any number of holders may lie between its grants.
+        if self.unwritten_grant is not None or self.finding.claim == fencing.CLAIM:
             return None
         if (suspect := self.suspected_release) is None:
             return self.stale_removal

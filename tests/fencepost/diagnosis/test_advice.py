@@ -140,6 +140,12 @@ def test_what_only_resembles_a_mistake_gets_no_advice(name):
     assert (mistakes.recognize(found), observations.observe(found).hint) == (None, "")
 
 
+def test_a_repeated_token_is_not_blamed_on_the_release_of_a_holder_in_between():
+    turn = "{0} acquire k lease_ms=9000; > {0} SET; {0} ok token={1}; {0} release k token={1}; > {0} EVAL 1; {0} ok"
+    turns = (turn.format(client, token) for client, token in enumerate((2, 3, 2)))
+    assert mistakes.recognize(blame("fencing", "; ".join(turns), tokens="per-key")) is None
+
+
 def test_a_waiter_s_lock_that_ends_one_lease_after_it_asked():
     assert blame(EXCLUSION, f"{WAITER}; {waits(28)}{grant(2)}").spent_wait.process == 0
 

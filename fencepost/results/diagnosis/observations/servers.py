@@ -19,7 +19,7 @@ def observe(blame: Blame) -> Observation | None:
     if not blame.server_faults:
         return None
     if blame.overlap is not None:
-        return Observation(hint=_DURABLE if _was_lost_at_restart(blame) else "")
+        return Observation(hint=_DURABLE if was_lost_at_restart(blame) else "")
     return Observation(shown_as=recovery.CLAIM if _is_outage(blame, blame.cited[-1]) else None)
 
 
@@ -35,8 +35,10 @@ def _is_outage(blame: Blame, last: Operation) -> bool:
     return blame.details.kind == "keeps-failing" or not all(map(refused, unknown))
 
 
-def _was_lost_at_restart(blame: Blame) -> bool:
-    """Return whether a single server's only faults were restarts, and one came after the lock was last held."""
-    if (blame.timeline.nodes or 1) > 1 or blame.details.endless or not all(map(restarts, blame.server_faults)):
+def was_lost_at_restart(blame: Blame) -> bool:
+    """Return whether a single server had restarts, and no other fault, since it last knew the lock or the token."""
+    if (blame.timeline.nodes or 1) > 1 or blame.details.endless or len(blame.grants) < 2:
         return False
-    return blame.held_until < blame.server_faults[-1].start_s * NANOSECONDS
+    known_s = max(blame.held_until, min(map(blame.decided, blame.grants))) / NANOSECONDS
+    faults = [fault for fault in blame.server_faults if fault.end_s is None or fault.end_s > known_s]
+    return bool(faults) and all(map(restarts, faults)) and known_s < faults[-1].start_s
