@@ -68,7 +68,7 @@ def hangs(operations: Iterable[Operation]) -> tuple[str, ...]:
     """Return a warning if calls never returned. The final phase cannot test their clients, which were replaced."""
     count = sum(map(is_hung, operations))
     calls = f"{count:,} call{'s' * (count > 1)}"
-    return (f"{calls} never returned: recovery was tested only with a replacement client",) if count else ()
+    return (f"{calls} never returned: whether a hung client recovers was not tested",) if count else ()
 
 
 def is_hung(one: Operation) -> bool:

@@ -78,13 +78,10 @@ def _served(timeline: Timeline, seconds_max: float, accounted_for: Set[str] | No
             reason = ready.error or "no time recorded"
             # The first line becomes a title, which must not end in the middle of the probe's report.
             separator = "\n" if "\n" in reason else ": "
-            message = f"{who} did not serve again after healing [{ready.index}]{separator}{reason}"
+            message = f"{who} did not serve again after healing{separator}{reason}"
             data = {"kind": NOT_READY, "index": ready.index, "error": ready.error}
         elif ready.seconds > seconds_max:
-            message = (
-                f"the cluster served again {ready.seconds:.3f} s after healing [{ready.index}];"
-                f" the limit is {seconds_max:g} s"
-            )
+            message = f"the cluster served again {ready.seconds:.3f} s after healing; the limit is {seconds_max:g} s"
             data = {"kind": "late", "index": ready.index, "seconds": ready.seconds, "seconds_max": seconds_max}
         else:
             continue
