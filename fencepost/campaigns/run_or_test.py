@@ -19,6 +19,7 @@ from fencepost.campaigns.replays.decision import TIME_UP
 from fencepost.campaigns.replays.terminal import Display
 from fencepost.campaigns.replays.workers import Workers
 from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.evidence import Evidence, Risk
 from fencepost.results.gap import Gap, Kind
 from fencepost.runs import runner
 from fencepost.runs.results.outcome import Outcome
@@ -58,10 +59,14 @@ def replay(
     store: Path,
     *,
     entry: BugEntry | None = None,
+    times: int | None = None,
+    until: float = math.inf,
     display: Display | None = None,
+    once: bool = False,
+    evidence: Evidence | None = None,
+    risk: Risk = Risk.ONCE,
     workers: Workers | None = None,
     deadline: float = math.inf,
-    **options: Any,
 ) -> replays.Replay:
     """Replay the file of a run, case, test or search, as `replays.replay` does. Raises UserError.
 
@@ -69,7 +74,20 @@ def replay(
     """
     display = display or Display(Console(quiet=True))
     bug = replays.wanted(scenario, entry)
-    done = replays.replay(scenario, bug, store, display=display, run=run, workers=workers, deadline=deadline, **options)
+    done = replays.replay(
+        scenario,
+        bug,
+        store,
+        times=times,
+        until=until,
+        display=display,
+        run=run,
+        once=once,
+        evidence=evidence,
+        risk=risk,
+        workers=workers,
+        deadline=deadline,
+    )
     is_aimless = not (done.stopped or done.withdrawn) and changed_calls.request_is_gone(done.outcomes)
     if is_aimless and (call := changed_calls.call_of(scenario)):
         cases = _within(call.test(), deadline - time.monotonic())
