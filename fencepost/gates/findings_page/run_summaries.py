@@ -19,7 +19,6 @@ from fencepost.scenario import Scenario, adapters, load, read
 from fencepost.scenario.reader import read_if_intact
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+")
-_STARVED = re.compile(r"too busy during (\d+)")
 #: One failure decides a claim. A case outside the promises, or without evidence, does not outweigh those that held.
 _PRECEDENCE = (State.BROKEN, State.UNKNOWN, State.HELD, State.NOT_PROMISED, State.NOT_EXERCISED)
 
@@ -106,7 +105,7 @@ def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> LockTestSumm
             claim: min((row[claim] for row in done.guarantees.values()), key=_PRECEDENCE.index) for claim in done.claims
         }
         versions = _versions(folder, adapter)
-        starved = sum(int(match[1]) for note in done.notes if (match := _STARVED.search(note)))
+        starved = sum(case.starved for case in done.cases)
         return LockTestSummary(versions.packages, versions.server, len(done.cases), claims, starved)
     return None
 

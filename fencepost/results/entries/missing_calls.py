@@ -18,22 +18,21 @@ import msgspec
 
 import checker
 from checker import minimal_counterexample
-from checker.claims import fencing, leases, linearizable, lost_lock, release_answers, sole_holder
+from checker.claims import fencing, leases, linearizable, sole_holder
 from checker.claims.catalog import EXCLUSION, OF_ONE_CALL
 from checker.explain import renewals
 from checker.grouping import grouped
 from checker.history import HistoryError
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import Operation
+from checker.severity import is_safety
 from checker.verdict import Finding, Verdict
 from fencepost.results.entries.history_view import HistoryView
 
 #: The grants nearest to the finding that are tried. Each costs one check of at most that many grants.
 GRANTS_MAX = 40
 #: The claims that a set of calls violates whatever else happened. A lock that is stuck or late is not such a case.
-_CLAIMS = frozenset((*EXCLUSION, linearizable.CLAIM, leases.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)) - {
-    sole_holder.CLAIM
-}
+_CLAIMS = {*EXCLUSION, *filter(is_safety, OF_ONE_CALL), linearizable.CLAIM, leases.CLAIM} - {sole_holder.CLAIM}
 
 
 def needed(finding: Finding, view: HistoryView) -> set[int]:
