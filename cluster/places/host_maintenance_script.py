@@ -2,7 +2,7 @@
 
 look PORT SUDO              print the host's properties as JSON; SUDO "no" forbids sudo
 lay-out FOLDER RUN WHEEL    create the run directory; stdin has a one-line marker, then the wheel
-turn PORT TOKEN             wait until no other run has the port's turn, and keep it while stdin has heartbeats
+turn PORT TOKEN [alone]     wait until no other run has the port's turn, and keep it while stdin has heartbeats
 borrow RUN UNIT             stop a systemd service, and keep systemd from restarting it until the run's `end`
 share RUN FOLDER USER       move the node's directory to where another user can reach it
 program NAME ARGUMENT...    print the version and the digests of an installed program as JSON
@@ -40,6 +40,7 @@ import tarfile
 import time
 import zipfile
 from collections.abc import Callable
+from pathlib import Path
 
 RUN_VARIABLE = "FENCEPOST_RUN"
 MARK = "mark.json"
@@ -204,9 +205,9 @@ def free(port: int) -> bool:
     return True
 
 
-def turn(port: str, token: str) -> None:
+def turn(port: str, token: str, alone: str = "") -> None:
     """Bind the name that stands for the port once it is free, and keep it. See `cluster.places.ssh.turns`."""
-    with socket.socket(socket.AF_UNIX) as name, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as relayed:
+    with contextlib.ExitStack() as held, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as relayed:
         if not binds(relayed, holder := f"\0fencepost-holder-{token}"):
             print(TAKEN, flush=True)
             while relayed.sendto(os.read(0, 4096), holder):  # the end of the input is passed on too
@@ -214,7 +215,7 @@ def turn(port: str, token: str) -> None:
             return
         state, sources, deadline = "", {0, relayed.fileno()}, time.monotonic() + TURN_SILENCE_S
         while time.monotonic() < deadline:
-            if state != TAKEN and (now := TAKEN if binds(name, f"\0fencepost-turn-{port}") else WAITING) != state:
+            if state != TAKEN and (now := TAKEN if takes_turn(held, port, bool(alone)) else WAITING) != state:
                 print(state := now, flush=True)
             for source in select.select(sources, [], [], TURN_POLL_S)[0]:
                 heard = os.read(source, 4096)
@@ -223,6 +224,20 @@ def turn(port: str, token: str) -> None:
                 deadline = time.monotonic() + (TURN_SILENCE_S if heard else TURN_GRACE_S)
                 if not heard:
                     sources.discard(0)
+
+
+def takes_turn(held: contextlib.ExitStack, port: str, alone: bool) -> bool:
+    """Try to bind the port's name. Every run needs the gate for that, so one that keeps it has the host `alone`."""
+    with socket.socket(socket.AF_UNIX) as gate, socket.socket(socket.AF_UNIX) as name:
+        if not binds(gate, "\0fencepost-gate"):
+            return False
+        if alone and b"@fencepost-turn-" in Path("/proc/net/unix").read_bytes():
+            return False
+        if not binds(name, f"\0fencepost-turn-{port}"):
+            return False
+        for kept in (name, gate) if alone else (name,):
+            held.enter_context(kept.dup())
+        return True
 
 
 def binds(sock: socket.socket, name: str) -> bool:

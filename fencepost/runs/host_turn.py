@@ -9,6 +9,7 @@ from dataclasses import replace
 from cluster import registry, systems
 from cluster.places.base import SHAPING, Capability
 from cluster.places.ssh.hosted_service import HostedService
+from cluster.systems.base import MAIN_PORT, other_ports
 from fencepost.scenario import Scenario, hosts_file
 
 NO_PROXY = "its nodes exchange their addresses, so no proxy can stand between hosts"
@@ -37,11 +38,16 @@ def taken(scenario: Scenario, say: Callable[[str], object]) -> contextlib.Abstra
         return contextlib.nullcontext()
     from cluster.places.ssh import turns  # paramiko is slow to import
 
-    if unit := HostedService.of(systems.create(scenario.system)).systemd_unit:
+    system = systems.create(scenario.system)
+    service = HostedService.of(system)
+    if unit := service.systemd_unit:
         say(f"{unit} will be stopped and started on each host, and then left as it was; its data is kept")
-    if scenario.nodes > 1 and registry.is_own(scenario.system):
+    own = MAIN_PORT, *other_ports(system)
+    if shared := ", ".join(f"{port} ({name})" for name, port in service.port_numbers.items() if name not in own):
+        say(f"partitions also cut port {shared} for all its users, so no other run may share these hosts")
+    elif scenario.nodes > 1 and registry.is_own(scenario.system):
         say("partitions cut only the ports on which the service listens, and those in its `port_numbers`")
-    return turns.taken(hosts_file.for_scenario(scenario)[: scenario.nodes], say)
+    return turns.taken(hosts_file.for_scenario(scenario)[: scenario.nodes], say, alone=bool(shared))
 
 
 def lost(scenario: Scenario) -> str | None:

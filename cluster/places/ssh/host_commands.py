@@ -89,9 +89,9 @@ class RemoteHost:
         """Return the absolute working directory for runs."""
         return str(PurePosixPath(home) / self.host.folder)
 
-    def ask_for_turn(self, token: str) -> paramiko.Channel:
+    def ask_for_turn(self, token: str, *, alone: bool) -> paramiko.Channel:
         """Start the process that waits for the turn on this host and keeps it. Return its channel."""
-        command = [self.host.python, "-c", _FIRST_PART, "turn", str(self.host.node_port), token]
+        command = [self.host.python, "-c", _FIRST_PART, "turn", str(self.host.node_port), token, *["alone"] * alone]
         return self.connection.start(command, _script_with(b""))
 
     def program(self, name: str, version_arguments: Sequence[str]) -> InstalledProgram | None:

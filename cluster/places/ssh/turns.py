@@ -8,6 +8,7 @@ It outlasts its SSH channel by a few seconds. A run that reconnects within them 
 token, which relays its heartbeats to the first. A run that comes back later, and finds the turn taken, has lost it.
 So whatever the new holder of a turn finds on its port belongs to no live run, and is removed.
 
+A run whose partitions cut another program's port needs the hosts `alone`, since any run may depend on that program.
 Every run takes its hosts in the same order, so no two wait for each other.
 """
 
@@ -39,9 +40,10 @@ _held: dict[tuple[str, int], _Hold] = {}
 class _Hold:
     """The turn on one host. `lost` is set once the host cannot be reached any more, or another run has it."""
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: Host, *, alone: bool = False) -> None:
         self.lost: str | None = None
         self._host = host
+        self._alone = alone
         self._token = ""
         self._connection = Connection(host)
         self._channel: paramiko.Channel | None = None
@@ -58,7 +60,7 @@ class _Hold:
 
     def _ask(self, on_wait: Callable[[Host], object]) -> bool:
         """Wait for the turn. Return False if the connection drops first. Raises PlaceError."""
-        self._channel = channel = RemoteHost(self._connection).ask_for_turn(self._token)
+        self._channel = channel = RemoteHost(self._connection).ask_for_turn(self._token, alone=self._alone)
         channel.settimeout(HEARTBEAT_S)
         answers = b""
         while script.TAKEN.encode() not in answers:
@@ -103,7 +105,7 @@ def _taken_over(host: Host) -> None:
 
 
 @contextlib.contextmanager
-def taken(hosts: Sequence[Host], say: Callable[[str], object]) -> Iterator[None]:
+def taken(hosts: Sequence[Host], say: Callable[[str], object], *, alone: bool) -> Iterator[None]:
     """Wait until no other run uses the hosts, and keep others waiting during the block. Raises PlaceError."""
     waited = False
 
@@ -116,7 +118,7 @@ def taken(hosts: Sequence[Host], say: Callable[[str], object]) -> Iterator[None]
     with contextlib.ExitStack() as stack:
         new = [host for host in sorted(hosts, key=_key) if _key(host) not in _held]
         for host in new:
-            hold = _held[_key(host)] = _Hold(host)
+            hold = _held[_key(host)] = _Hold(host, alone=alone)
             stack.callback(_held.pop, _key(host))
             stack.callback(hold.release)
             hold.take(on_wait)

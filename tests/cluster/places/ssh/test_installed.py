@@ -81,9 +81,9 @@ def test_hosts_with_different_releases_are_neither_of_them():
 
 
 def test_a_turn_outlasts_its_connection_and_passes_on_when_it_is_released():
-    def ask(token):
-        command = [sys.executable, "-IS", script.__file__, "turn", f"test{os.getpid()}", f"{token}{os.getpid()}"]
-        return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    def ask(token, port="test", alone=""):
+        command = [sys.executable, "-IS", script.__file__, "turn", f"{port}{os.getpid()}", f"{token}{os.getpid()}"]
+        return subprocess.Popen([*command, alone], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     with ask("first") as first:
         assert first.stdout.readline().strip() == script.TAKEN
@@ -93,3 +93,14 @@ def test_a_turn_outlasts_its_connection_and_passes_on_when_it_is_released():
             assert again.communicate(script.RELEASE.decode())[0].strip() == script.TAKEN
             assert second.stdout.readline().strip() == script.TAKEN
             second.stdin.write(script.RELEASE.decode())
+
+    # Runs on different ports wait only if one needs the host alone. That is machine-wide, so it is no parallel test.
+    for earlier, later in (("", ""), ("alone", ""), ("", "alone")):
+        with ask("first", "a", earlier) as first:
+            assert first.stdout.readline().strip() == script.TAKEN
+            with ask("second", "b", later) as second:
+                waits = second.stdout.readline().strip() == script.WAITING
+                assert waits == bool(earlier or later)
+                first.communicate(script.RELEASE.decode())
+                assert not waits or second.stdout.readline().strip() == script.TAKEN
+                second.stdin.write(script.RELEASE.decode())
