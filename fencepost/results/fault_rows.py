@@ -18,6 +18,7 @@ _OF_OCCASIONS = {
     chance_counts.FAILOVER: Row.FAILOVERS,
     chance_counts.FULL_CRASH: Row.FULL_CRASHES,
 }
+_LABELS = {Row.REQUESTS.value: "client connections", "lock kept alive": "a lock kept alive by renewals or a session"}
 
 
 def row_of(kind: str) -> str:
@@ -25,8 +26,8 @@ def row_of(kind: str) -> str:
 
 
 def row_label(name: str) -> str:
-    """Return the label of a row of faults, given the name that audits store. Disconnections are no requests."""
-    return "client connections" if name == Row.REQUESTS.value else name
+    """Return the label of a row of faults, given the name that results store. Disconnections are no requests."""
+    return _LABELS.get(name, name)
 
 
 def by_row(chances: Chances) -> dict[str, FaultCounts]:

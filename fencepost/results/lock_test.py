@@ -213,9 +213,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
         yield from self.weak_cases
         yield from _count("undecided", (case for case in self.runs if case.doubts or case.unconfirmed))
         yield from _count("ended in an error", (case for case in self.runs if case.error))
-        yield from _count(
-            "skipped", (one for one in self.cases if one.state is State.NOT_EXERCISED and not one.optional)
-        )
+        yield from _count("skipped", (case for case in self.cases if case.state is State.NOT_EXERCISED))
         if self.left_out:
             yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
         if self.untested:

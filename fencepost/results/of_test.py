@@ -18,6 +18,7 @@ from fencepost.basics.exits import Exit, worst
 from fencepost.basics.vocabulary import plain
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.fault_rows import row_label
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import BASICS, UNCONFIRMED, CaseResult, LockTestResult, State
 from fencepost.results.result import Result
@@ -137,8 +138,10 @@ def _limits(test: LockTestResult) -> Iterator[Gap]:
         yield Gap(Kind.KNOWN_LIMIT, f"{limit.reason}: {harm_of(limit.claims[0])}. {advice}")
     if test.only:
         yield Gap(Kind.NOT_TESTED, f"all but -k {', '.join(test.only)}")
-    if faults := [fault for fault in test.untested if fault not in test.not_tested]:
-        yield Gap(Kind.NOT_TESTED, f"no case had a verdict for: {', '.join(faults)}")
+    never_run = [fault for fault in test.untested if fault not in test.unexercised]
+    for cause, rows in (("no case had a verdict", test.unexercised), ("no case was run", never_run)):
+        if faults := [row_label(row) for row in rows if row not in test.not_tested]:
+            yield Gap(Kind.NOT_TESTED, f"{cause} for: {', '.join(faults)}")
     if test.partly_tested:
         yield Gap(Kind.NOT_TESTED, f"cases not run: {', '.join(test.partly_tested)}")
     reasons = tuple(dict.fromkeys(test.not_tested.values()))

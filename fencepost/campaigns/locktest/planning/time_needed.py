@@ -48,7 +48,8 @@ def noted(result: LockTestResult, agenda: Agenda) -> LockTestResult:
     if result.exit_code not in (Exit.UNKNOWN, Exit.COVERAGE) or result.unusable or not is_cut_short:
         if not result.left_out or agenda.whole_s <= result.seconds:
             return result
-        return replace(result, notes=[*result.notes, f"all cases would take about {minutes(agenda.whole_s)} min"])
+        note = f"the time limit left cases out; all cases would take about {minutes(agenda.whole_s)} min"
+        return replace(result, notes=[*result.notes, note])
     return _needing(result, agenda.owed_s + (0 if agenda.complete else FAULTS_S))
 
 

@@ -65,6 +65,15 @@ def test_each_kind_of_case_that_was_left_out_is_named():
     assert [named.count(kind) for kind in ("kept alive", "isolate (1 of 2)", "deposed (2 of 2)")] == [1, 1, 1]
 
 
+def test_skipped_cases_have_one_count_and_are_listed_apart_from_those_that_never_ran():
+    ran = [CaseResult(name, "node paused", "", State.NOT_EXERCISED, optional=name == "b") for name in "ab"]
+    states = {"node paused": {"mutual-exclusion": State.NOT_EXERCISED}}
+    result = LockTestResult("lock", "", "", 0, 1, "", states, [], [], [], {}, ran, left_out={"lock kept alive": ["c"]})
+    lines = [text for label, text in summary.of(result).remarks() if label == "Not tested"]
+    assert [("paused" in line, "renewals" in line) for line in lines] == [(True, False), (False, True)]
+    assert ("2 skipped" in result.tally, "2 cases skipped" in result.summary) == (True, True)
+
+
 def test_a_standstill_says_what_it_waits_for():
     progress, agenda, now = started()
     assert "waiting" not in progress.line()
