@@ -164,4 +164,4 @@ def test_a_bug_is_printed_once(tmp_path, scenario):
     done = fencepost("audit", tmp_path / "load.yaml", "--subject", LOCKD, "--out", tmp_path / "audit")
     progress, _, summary = done.stdout.rpartition("\nTested: ")
     assert (done.returncode, summary.count("When: ")) == (1, 1), done.stdout
-    assert not [words for words in ("When: ", "\nverdict ") if words in progress]
+    assert not [words for words in ("When: ", "\nINVALID: ") if words in progress]

@@ -277,7 +277,7 @@ def test_printed_commands_can_be_typed_as_they_are(tmp_path: Path, started: str)
         return result.stdout
 
     lines = ran(f"'{program}' run s.yaml -v").splitlines()
-    again = [line.split(maxsplit=1)[1] for line in lines if line.startswith(("again ", "replay "))]
+    again = [line.split(maxsplit=1)[1] for line in lines if line.startswith(("again ", "Replay: "))]
     assert len(again) == 2
     for command in again:
         assert command.startswith("'some where/fencepost' " if started == "path" else "fencepost ")

@@ -26,7 +26,7 @@ workload: {kind: mutex, clients: 4, keys: 1, rate: 50/s, lease: 2s, hold: 50ms..
 
 def commands(told: str) -> list[list[str]]:
     """Their words without the program's name."""
-    lines = [line for line in told.splitlines() if line.startswith(("again ", "replay "))]
+    lines = [line for line in told.splitlines() if line.lstrip().startswith(("again ", "Replay: "))]
     return [shlex.split(line)[2:] for line in lines]
 
 
@@ -36,7 +36,7 @@ def test_fuzzing_and_hunting_say_how_to_see_a_failure_again(tmp_path: Path) -> N
     hunted = finish(start("mutants", "run", "every-node-grants", "broken.yaml", cwd=tmp_path))
     assert (found[0], hunted[0]) == (1, 1)
     again = commands(found[1]) + commands(hunted[1])
-    assert len(again) == 3
+    assert [words[0] for words in again] == ["repro", "fuzz"]
     for words in again:
         assert finish(start(*words, cwd=tmp_path))[0] == 1, words
 

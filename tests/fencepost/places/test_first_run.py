@@ -29,7 +29,7 @@ def assert_one_lost_grant(done: subprocess.CompletedProcess[str], folder: Path) 
     assert sum(entry.is_diagnosed for entry in bug_entry.read(folder / "store/latest")) == 1
     assert "Lost grant" in done.stdout
     *rows, verdict = done.stdout.splitlines()
-    assert not any(row.startswith("also failed") for row in rows)
+    assert not any(row.startswith("Also failed") for row in rows)
     assert all(done.stdout.count(claim) > 1 for claim in ("agreement", "crashes") if claim in verdict)
 
 
