@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterator
 
 from rich.console import Console
@@ -42,7 +43,8 @@ def _blocks(summary: Summary, verbose: bool, width: int) -> Iterator[list[str]]:
         yield list(bug.entry.lines(f"{label} ", verbose=verbose, width=width))
     for table in summary.all_tables():
         if verbose or not table.detail:
-            yield [*map(str.rstrip, aligned(table.rows)), *_paragraphs("", "\n".join(table.notes), width)]
+            notes = (line for note in table.notes for line in _paragraphs("", note, width))
+            yield [*map(str.rstrip, aligned(table.rows)), *notes]
 
 
 def _children(summary: Summary, width: int) -> Iterator[str]:
@@ -53,7 +55,8 @@ def _children(summary: Summary, width: int) -> Iterator[str]:
 
 
 def _paragraphs(label: str, text: str, width: int) -> Iterator[str]:
+    """Wrap a message's first line. Its further lines are commands or logs, which must stay whole to be copied."""
     for paragraph in filter(str.strip, text.split("\n")):
         # GitHub Actions obeys a line that starts with two colons, however far it is indented.
         yield from wrapped(label, re.sub(r"^\s*::", r"\\x3a:", paragraph), width)
-        label = " " * len(label)
+        label, width = " " * len(label), sys.maxsize

@@ -68,6 +68,12 @@ def test_the_table_of_chances_needs_verbose():
     assert ["417" in "".join(terminal.lines(summary, verbose=verbose)) for verbose in (False, True)] == [False, True]
 
 
+def test_a_suggested_command_stays_on_one_line(tmp_path):
+    command = f"fencepost run {'long/' * 20}s.yaml --place local"
+    printed, *_ = formats(night(gaps=[Gap(Kind.FAILED, f"no engine\nWithout Docker: {command}")]), tmp_path)
+    assert command in printed
+
+
 def test_a_reason_stays_text(tmp_path):
     printed, *pages = formats(night(gaps=[Gap(Kind.FAILED, "<script>\n::error::x\nVALID: \x1b[2J")]), tmp_path)
     assert not [line for line in printed.splitlines() if line.startswith("VALID") or line.strip().startswith("::")]
