@@ -384,7 +384,7 @@ _RECORDS = (
         title="a free lock can be taken", bug="stuck lock",
         description="No acquire was refused, or timed out, while the lock was certainly free.",
         harm="a free lock could not be acquired",
-        meaning=("A free lock must be available. Here no client held it, yet an acquire failed.",),
+        meaning=("A free lock must be available. Here it should have been free, yet an acquire failed.",),
         counts=("{judged acquire}", "{in_vain} of them failed or waited"),
     ),
     ClaimRecord(

@@ -27,7 +27,7 @@ OUTCOMES = {"ok": "succeeded", "fail": "refused", "info": "outcome unknown"}
 FIXES = {
     "check then act": "check and write in one server step: a script, a transaction or a condition",
     "release without an owner check": "store a random owner per acquire; compare and delete in one server step",
-    "renewal without an owner check": "extend only if the stored owner matches, in one step, and report a refusal",
+    "renewal without an owner check": "store a random owner per acquire; check and extend atomically; report a refusal",
     "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
     "an empty lock file": "write the owner to a temporary file and link() it into place, so that it is never empty",
     "a grant without a write": "a read only shows that the lock was free: acquire it again after the wait",
@@ -90,10 +90,10 @@ def plain(text: str) -> str:
     key = r"(?:\block )?(?<![\w/'-])c\d+-k(\d+)(?![\w'-]|\.\w)"
     text = re.sub(key, lambda found: "the lock" if found[1] == "1" else f"lock {found[1]}", text)
     text = with_adapter_names(text)
+    # The server may still count a holder whose lease should have ended.
+    text = re.sub(r"no client held (it(?=, but)|the lock)", "the lock should have been free", text)
     text = re.sub(r"^[Kk]ey 'c\d+-k\d+': (.)", lambda found: found[1].upper(), text)
-    text = text.replace("its grant was still in force", "it should have").replace(
-        "client held it, but", "client held the lock, but"
-    )
+    text = text.replace("its grant was still in force", "it should have")
     return re.sub(r"no acquire succeeded from (\d+\.\d+) s to (\d+\.\d+) s", _failed_acquires, text)
 
 

@@ -107,7 +107,8 @@ def is_declined(request: Record, reply: str | None) -> bool:
 
 def shows_change(request: Record, reply: str | None) -> bool:
     """Return whether a reply says that its request changed something. A status such as 200 does not."""
-    return may_write(request) and verb(request) != "SELECT" and reply in ("1", "OK", "ok", file_operations.DONE)
+    is_done = reply in ("1", "OK", "ok", file_operations.DONE) or (request.label, reply) == ("UPDATE", "rows")
+    return may_write(request) and verb(request) != "SELECT" and is_done
 
 
 def is_error(reply: str | None) -> bool:

@@ -32,7 +32,8 @@ def are_needed(scenario: Scenario) -> bool:
         return scenario.workload.wire
     if scenario.library is not None and story.observed_steps(scenario):  # only its requests show a client's node
         return not any(fault.linked_clients for fault in scenario.nemesis)
-    scripted = scenario.workload.steps is not None and bool(faults)  # an incident, whose cause is in its requests
+    # The cause of an incident is in its requests, and a file lock has no rerun that would record them.
+    scripted = scenario.workload.steps is not None and (bool(faults) or scenario.system == "files")
     return change_no_fault(scenario) and (scripted or bool(faults & _CAUSE_RETRIES))
 
 

@@ -48,7 +48,7 @@ class Shrinker:
 
     def story(self, bug: Bug, scenario: Scenario, finding: Path | None, target: Callable[[str], Path]) -> Reduced | str:
         """Return the bug's story, or why it has none. `target` gives the directory for a story of that name."""
-        hint = f"no short one was found in time; `fencepost shrink {bug.id}` tries for longer"
+        hint = f"no short one was found; `fencepost shrink {bug.id}` tries for longer"
         if not bug.evidence or self.interrupts.first or time.monotonic() >= self.until:
             return hint
         self.say(f"shrinking {bug.entry.kind} ({bug.id}) to a short story, on fresh clusters; Ctrl-C skips this")

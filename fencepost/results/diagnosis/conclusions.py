@@ -61,9 +61,11 @@ def conclude(
     """
     found = Conclusions(hint=finding.details.advice)
     if blame is not None and (mistake := mistakes.recognize(blame) or mistake) is not None:
-        found = Conclusions(mistake=mistake, blame=blame, at_request=_is_at_request(blame))
+        found = Conclusions(mistake=mistake, blame=blame)
     if blame is not None and script is not None:
         found = _of_script(found, blame, *script)
+    if found.blame is not None and (blamed := culprit.find(found.blame)) and blamed.request is not None:
+        found = replace(found, at_request=blamed.request is found.blame.request)
     if mistakes.blames_client(mistake) or (found.source is not None and mistake is None):
         return found
     diagnosis = diagnose(finding, history, promises, experiment, used_cluster=used_cluster, replies=replies)
@@ -82,13 +84,7 @@ def _of_script(found: Conclusions, blame: Blame, run: RunFolder, root: Path) -> 
     if found.mistake is not None:
         return found
     observed = (line and line.observed) or observations.observe(blame)
-    found = replace(found, blame=blame, at_request=_is_at_request(blame))
-    return replace(found, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as)
-
-
-def _is_at_request(blame: Blame) -> bool:
-    blamed = culprit.find(blame)
-    return blamed is not None and blamed.request is not None and blamed.request is blame.request
+    return replace(found, blame=blame, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as)
 
 
 def _may_be_server(blame: Blame, run: RunFolder) -> bool:

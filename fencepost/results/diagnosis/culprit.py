@@ -35,7 +35,7 @@ def _of_mistake(blame: Blame, mistake: mistakes.Mistake) -> Culprit | None:
     last, call, request = blame.cited[-1], blame.call, blame.request
     if last.f == operations.LOST and not (blame.foreign_release or blame.foreign_write):
         return Culprit(last)  # it should have coped with the fault, wherever that was injected
-    if mistake.name in mistakes.OF_DESIGN:
+    if mistake.name in mistakes.OF_DESIGN or not mistake.is_proven:
         return None
     if request is None:
         return None if blame.late_renewal is None else Culprit(blame.late_renewal)

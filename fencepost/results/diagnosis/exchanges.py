@@ -127,12 +127,9 @@ class Exchanges:
         """Return whether a fault hit a request or its reply."""
         return request.index in self.fates or self.replies.get(request.index, request).index in self.fates
 
-    def is_read(self, request: Record) -> bool:
-        return effects.is_read(request)
-
     def is_harmless(self, request: Record) -> bool:
         """Return whether a request's label or reply says that it changed nothing."""
-        return self.is_read(request) or self.declined(request) or effects.is_error(self.reply(request))
+        return effects.is_read(request) or self.declined(request) or effects.is_error(self.reply(request))
 
     def was_refused(self, request: Record) -> bool:
         """Return whether the server declined a write. A script may give the same reply when it succeeds."""
@@ -156,7 +153,7 @@ class Exchanges:
 
     def changed_nothing(self, request: Record) -> bool:
         """Return whether it is certain that a request left every lock as it was."""
-        return self.is_read(request) or self.was_refused(request)
+        return effects.is_read(request) or self.was_refused(request)
 
     def ignored_refusal(self, call: Operation) -> Record | None:
         """Return the last write of a call that reported success, if the server refused all of its writes."""

@@ -38,6 +38,7 @@ UNREPLICATED = "an unreplicated grant"
 CHECK_THEN_ACT = "check then act"
 NO_HEARTBEAT = "a session without a heartbeat"
 FAILING_OPEN = "failing open"
+UNCHECKED_RELEASE = "release without an owner check"
 UNWRITTEN = "a grant without a write"
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
@@ -52,19 +53,22 @@ class Mistake(msgspec.Struct, frozen=True):
     fix: str = ""
     #: What happened, if the failed check would blame an answer that was true.
     sentence: str = ""
+    #: False if no reply shows that the request changed the lock. The mistake then only groups failures.
+    is_proven: bool = True
 
     @property
     def page(self) -> str:
         return f"mistakes#{self.name.replace(' ', '-')}"
 
     def explaining(self, entry: _Entry) -> _Entry:
-        """Return a `BugEntry` with this mistake as its cause, and with the usual fix."""
-        fix = vocabulary.FIXES.get(self.name, self.name)
-        if self.on_files:
-            fix = vocabulary.FILE_FIXES.get(self.name, fix)
+        """Return a `BugEntry` with this mistake as its cause, and the usual fix. An unproven one gives only a note."""
+        if not self.is_proven:
+            return replace(entry, seen=vocabulary.plain(self.seen))
+        fixes = vocabulary.FIXES | vocabulary.FILE_FIXES if self.on_files else vocabulary.FIXES
+        fix = self.fix or fixes.get(self.name, self.name)
         if self.sentence:
             entry = replace(entry, sentence=self.sentence)
-        return replace(entry, cause=vocabulary.plain(self.seen), fix=self.fix or fix, docs=self.page)
+        return replace(entry, cause=vocabulary.plain(self.seen), fix=fix, docs=self.page)
 
 
 def _silent_election(blame: Blame) -> str | None:
@@ -155,7 +159,7 @@ def _failing_open(blame: Blame) -> str | None:
 def _was_granted_earlier(blame: Blame, acquire: Operation) -> bool:
     """Return whether the server had said yes before an acquire's last request, which may then be its first renewal."""
     requests = blame.requests(acquire)
-    if not requests or blame.is_read(requests[-1]):  # a read may verify the write
+    if not requests or effects.is_read(requests[-1]):  # a read may verify the write
         return False
     for request in (request for request in requests[:-1] if blame.answered(request, acquire)):
         reply = blame.reply(request) or ""
@@ -248,11 +252,8 @@ def locked_file_removal(blame: Blame) -> tuple[Operation, Record] | None:
         if request.kind != "request" or verb != "unlink" or file not in locked or blame.is_harmless(request):
             continue
         call = blame.sender(request)  # a label does not say which lock's file it is
-        if (
-            call
-            and (call.f, call.key) == ("release", blame.finding.key)
-            and start < (blame.arrival(request) or 0) < end
-        ):
+        is_meanwhile = start < (blame.arrival(request) or 0) < end
+        if is_meanwhile and call and (call.f, call.key) == ("release", blame.finding.key):
             return call, request
     return None
 
@@ -330,7 +331,7 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "a deleted lock file": _deleted_file,
     "an empty lock file": _empty_file,
     CHECK_THEN_ACT: _check_then_act,
-    "release without an owner check": _unchecked_release,
+    UNCHECKED_RELEASE: _unchecked_release,
     "renewal without an owner check": _unchecked_renewal,
     NO_HEARTBEAT: _no_heartbeat,
 }
@@ -348,6 +349,9 @@ def recognize(blame: Blame) -> Mistake | None:
 
 
 def _in_detail(mistake: Mistake, blame: Blame) -> Mistake:
+    release = blame.foreign_release
+    if mistake.name in (UNCHECKED_RELEASE, CHECK_THEN_ACT) and release and not blame.changed_lock(release):
+        return msgspec.structs.replace(mistake, is_proven=False)
     if mistake.name == CHECK_THEN_ACT and blame.second_creation is not None:
         return msgspec.structs.replace(mistake, fix=vocabulary.CREATE_EXCLUSIVELY)
     if blame.details.crossed_renewal is not None and blame.late_renewal is not None:  # only its request shows that

@@ -46,15 +46,15 @@ class Line(NamedTuple):
 
 def find(blame: Blame, traces: Traces) -> Line | None:
     """Return the line at fault, or None if the clients were not traced or the evidence names no line."""
-    if (
-        line := _removal(blame, traces) or _entered_unwritten(blame, traces) or _missed_failover(blame, traces)
-    ) is not None:
+    line = _removal(blame, traces) or _entered_unwritten(blame, traces) or _missed_failover(blame, traces)
+    if line is not None:
         return line
     if (found := culprit.find(blame)) is None:
         return None
     call = found.call
     during = [] if call is None else _during(call, blame, traces)
-    client = _client_of(found, blame)
+    caller = "" if call is None else client_name(blame.client(call))
+    client = caller if found.request is None else found.request.client
     if (line := _swallowed_error(found, during, blame)) is not None:
         return line
     if (sent := _sending(found, blame, traces)) is not None:
@@ -111,8 +111,9 @@ def _removal(blame: Blame, traces: Traces) -> Line | None:
             continue
         who = client.replace("-", " ") if call is None else blame.named(call)
         hint = OWN_LOCKS_ONLY if call in blame.process_events else ""
-        observed = Observation(f"{who} removed a lock file that another client was using", hint)
-        return Line(client, entry, "removed another client's lock file", True, observed)
+        did = "removed" if is_recorded else "tried to remove"  # only the wire log has the result
+        observed = Observation(f"{who} {did} a lock file that another client was using", hint)
+        return Line(client, entry, f"{did} another client's lock file", True, observed)
     return None
 
 
@@ -159,12 +160,6 @@ def _entered_unwritten(blame: Blame, traces: Traces) -> Line | None:
     return Line(last.client, read._replace(frames=read.frames[-depth:]), did, True)
 
 
-def _client_of(found: Culprit, blame: Blame) -> str:
-    if found.request is not None:
-        return found.request.client
-    return "" if found.call is None else client_name(blame.client(found.call))
-
-
 def _because(did: str, why: str) -> str:
     return ", ".join(filter(None, (did, why)))
 
@@ -200,7 +195,7 @@ def _despite_failure(found: Culprit, entry: Entry, during: Sequence[Entry], blam
     failed = f"{ignored.detail} returned False" if ignored.kind == line_trace.REFUSAL else ignored.detail
     did = f"went on after {failed}, and {blame.named(call)} succeeded"
     observed = Observation(hint="raise, or keep waiting, when the attempt to take the lock fails")
-    return Line(_client_of(found, blame), ignored, did, True, observed)
+    return Line(client_name(blame.client(call)), ignored, did, True, observed)
 
 
 def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:

@@ -86,7 +86,8 @@ def _at_fault(found: Conclusions) -> str:
     """Return whose code the evidence points to; nothing if it does not tell the client from the server."""
     if found.diagnosis is not None:
         return "" if found.diagnosis.may_be_client else bug_entry.SERVER
-    return bug_entry.CLIENT if found.where or mistakes.blames_client(found.mistake) else ""
+    is_proven = found.mistake is not None and found.mistake.is_proven
+    return bug_entry.CLIENT if found.where or (is_proven and mistakes.blames_client(found.mistake)) else ""
 
 
 def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn: bool) -> BugEntry:

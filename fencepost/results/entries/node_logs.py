@@ -147,10 +147,9 @@ def new_lines(
             period = range(0 if source.startswith(CLIENT) else since_ns, until_ns + STAMP_LAG_NS + 1)
             with contextlib.suppress(OSError):
                 for message in _messages(source, file, period, sorted(at for node, at in restarts if node == source)):
-                    kinds[log_lines.kind(message.entry.text) + "".join(message.entry.trace[:FRAMES_MAX])].append(
-                        message
-                    )
-    ranked = []
+                    name = log_lines.kind(message.entry.text) + "".join(message.entry.trace[:FRAMES_MAX])
+                    kinds[name].append(message)
+    ranked, repeats = [], []
     for kind in _without_random_words(kinds):
         known = {message.process for message in kind if message.is_old}
         during = [message for message in kind if not message.is_old]
@@ -159,9 +158,15 @@ def new_lines(
             line = _folded(new or during, until_ns)
             if (new and not line.is_late) or _is_grave(line.entry):
                 ranked.append((_rank(line, is_new=bool(new), is_first=not known), line))
+            is_repeat = bool(new) and any(source == line.source for source, _ in known)
+            if is_repeat and not line.is_late and not log_lines.is_of_connection(line.entry.text):
+                repeats.append(line)
     # Lines that were read together have one time, and keep the order of their log.
     ranked.reverse()
-    return [line for _, line in sorted(ranked, key=lambda pair: pair[0])][:LINES_MAX]
+    lines = [line for _, line in sorted(ranked, key=lambda pair: pair[0])]
+    # Of what a restarted process repeats, the kinds that first appeared last are redone work, and not its start-up.
+    latest = reversed(repeats)
+    return [next(latest) if line in repeats else line for line in lines[:LINES_MAX]]
 
 
 def _rank(line: Line, *, is_new: bool, is_first: bool) -> tuple[int, ...]:
@@ -283,7 +288,7 @@ def _without_random_words(kinds: dict[str, list[_Message]]) -> list[list[_Messag
         alike += [name for name in [f"{before}0{after}"] if name in merged]
         if len(alike) >= VARIANTS_MIN and re.search("[a-z]{3}", before + after):
             merged[alike[0]] = [message for name in alike for message in merged.pop(name)]
-    return list(merged.values())
+    return [merged[name] for name in kinds if name in merged]
 
 
 def _folded(messages: Sequence[_Message], until_ns: int) -> Line:

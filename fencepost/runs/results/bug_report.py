@@ -35,8 +35,6 @@ from fencepost.scenario import ScenarioError
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
 MESSAGE_LINES_MAX = 12
-#: A title names the faults if that takes no more than this.
-WHEN_CHARACTERS_MAX = 60
 #: The checks whose messages have the nodes' own logs, or a proof that no order of the calls is possible.
 _WITH_REASONING = (replica_digests.CLAIM, linearizable.CLAIM, leases.CLAIM)
 _INDEXES = re.compile(r"\[\d+(-\d+)?]")
@@ -173,10 +171,12 @@ def logs(lines: Sequence[str]) -> str:
 
 
 def title(folder: RunFolder, entry: BugEntry) -> str:
-    """Return the software with its version, what it did wrong, and after which faults if that is short."""
-    is_telling = entry.when not in ("", phrases.NO_FAULT, phrases.NO_TIME) and len(entry.when) <= WHEN_CHARACTERS_MAX
-    what = entry.title + f"; {entry.when}" * (is_telling and not entry.where)
-    return ": ".join(filter(None, (_software(folder, entry.at_fault), what)))
+    """Return what went wrong, with as much of the software, the place and the faults as fits on one line."""
+    is_telling = entry.when not in ("", phrases.NO_FAULT, phrases.NO_TIME) and not entry.where
+    software = _software(folder, entry.at_fault)
+    texts = entry.title + f"; {entry.when}" * is_telling, entry.sentence
+    titles = (": ".join(filter(None, (software, text))) for text in texts)
+    return next((text for text in titles if len(text) <= phrases.TITLE_CHARACTERS_MAX), entry.sentence)
 
 
 def _software(folder: RunFolder, at_fault: str) -> str:

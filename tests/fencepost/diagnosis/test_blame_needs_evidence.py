@@ -14,7 +14,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.results.diagnosis import culprit
 from fencepost.results.diagnosis.blame import Blame
 from fencepost.results.entries import run_entries
-from fencepost.results.entries.bug_entry import CLIENT, SERVER
+from fencepost.results.entries.bug_entry import CLIENT, SERVER, BugEntry
 from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs.results import bug_report
@@ -71,7 +71,7 @@ def test_a_node_without_a_majority_is_blamed_only_for_its_recorded_reply(folder,
     entry, _ = described(finding_of(run, "mutual-exclusion", PINNED), run, folder, wire=wire if reply else ())
     assert entry.at_fault == at_fault
     assert bool(entry.fix) == bool(at_fault)
-    title = bug_report.title(folder, entry).partition(": ")[0]
+    title = bug_report.title(folder, replace(entry, sentence="Two holders")).partition(": ")[0]
     assert ("driver 1.1" in title, "srv 2.0" in title) == (at_fault != SERVER, at_fault != CLIENT)
 
 
@@ -93,6 +93,14 @@ def test_a_step_that_failed_on_a_stuck_lock_is_named_after_the_lease(folder, fau
     assert (entry.diagnosis, entry.at_fault, entry.cause) == ("lease did not end", at_fault, "")
     with pytest.raises(AssertionError):
         check(replace(entry, sentence=entry.sentence.replace("15.0 s", "17.0 s")))
+
+
+@pytest.mark.parametrize("length", [10, 60, 96])
+def test_an_issue_s_heading_is_one_line_with_the_whole_sentence(folder, length):
+    entry = BugEntry("available", "x" * length, when="after the stop and restart of n1")
+    title = bug_report.title(folder, entry)
+    assert len(title) <= 96
+    assert (entry.sentence in title, "srv" in title, entry.when in title) == (True, length < 96, length < 60)
 
 
 def test_a_fault_has_its_size(folder):

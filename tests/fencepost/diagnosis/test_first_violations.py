@@ -128,7 +128,7 @@ def late_release(request, usual, late):
     [
         ("EVAL", "1", "0", False),
         ("EVAL", "1", "1", True),
-        ("EVAL", "nil", "nil", True),  # this script answers nothing, whatever it does
+        ("EVAL", "nil", "nil", False),  # this script answers nothing, whatever it does
         ("DEL", "1", "0", False),
         ("DELETE", "ok", "no change", False),
         ("DELETE", "ok", "ok", True),
@@ -136,10 +136,10 @@ def late_release(request, usual, late):
         ("DELETE+/locks/*", "200", "409", False),
     ],
 )
-def test_a_release_is_blamed_only_if_it_may_have_changed_something(request_, usual, late, blamed):
+def test_a_release_is_blamed_only_if_it_changed_something(request_, usual, late, blamed):
     found = blame(EXCLUSION, late_release(request_, usual, late))
     mistake, at_fault = mistakes.recognize(found), culprit.find(found)
-    assert (mistake and mistake.name) == (UNCHECKED_RELEASE if blamed else None)
+    assert (mistake.name if mistake and mistake.is_proven else None) == (UNCHECKED_RELEASE if blamed else None)
     assert bool(at_fault and at_fault.call and at_fault.call.f == "release") is blamed
 
 

@@ -85,3 +85,17 @@ def test_the_call_that_removed_a_holder_s_file_is_shown_although_it_ended_later(
     first, second = (f"{client} acquire k lease_ms=9000; > {client} symlink+KEY done; {client} ok" for client in (1, 3))
     found = blame(EXCLUSION, f"2 acquire k; {first}; > 2 unlink+KEY done; {second}; 2 fail held", on_files=True)
     assert any("client 2" in step for step in entry_of(found).brief.steps)
+
+
+@pytest.mark.parametrize(
+    ("exchange", "is_blamed"), [("EVAL 1", True), ("UPDATE rows", True), ("EVAL nil", False), ("POST 200", False)]
+)
+def test_a_foreign_release_is_blamed_only_if_its_reply_shows_a_change(exchange, is_blamed):
+    entry = entry_of(blame(EXCLUSION, f"{EXPIRED}; {grant(1)}; 0 release k; > 0 {exchange}; 0 ok; {grant(2)}"))
+    assert {entry.request is not None, *map(bool, (entry.cause, entry.fix, entry.at_fault))} == {is_blamed}
+    assert any("client 0 releases" in step for step in entry.brief.steps)
+
+
+def test_the_fix_of_a_late_renewal_also_fits_a_script_that_checks_a_shared_owner():
+    steps = f"{grant(0, 500)}; 0 renew k lease_ms=9000; held 0 EVAL; {grant(1)}; delivered 0 EVAL 1; 0 ok"
+    assert "random owner" in entry_of(blame(EXCLUSION, steps)).fix

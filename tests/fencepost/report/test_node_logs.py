@@ -121,6 +121,14 @@ def test_a_line_is_new_again_for_a_restarted_process(run, restarts, sources):
     assert [line.source for line in shown(run, restarts=restarts)] == sources
 
 
+def test_the_work_that_a_restarted_process_redoes_comes_before_its_start_up(run):
+    start_up = [f"{word} peer" for word in ("finding", "adding", "starting", "started")]
+    first, second = [*start_up, "ready", "role added"], [*start_up, "role added", "ready", "lease lost"]
+    logged(run, "a", [*((1, text) for text in first), *((12 + n / 10, text) for n, text in enumerate(second))])
+    lines = shown(run, restarts=[("a", 11 * S)])
+    assert [line.entry.text for line in lines[:3]] == ["lease lost", "role added", "ready"]
+
+
 def test_a_server_s_line_comes_before_a_client_s_errors_and_a_bystander_s_not_at_all(run):
     logged(run, "a", [(11, "lease revoked"), (15.01, "after the violation")])
     logged(run, "b", [(12, "ERROR unrelated")])

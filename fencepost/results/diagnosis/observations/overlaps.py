@@ -10,7 +10,7 @@ from cluster.libraries.call_options import FORK
 from fencepost.results.diagnosis.blame import Blame, end_of, start_of
 from fencepost.results.diagnosis.observations.calls import crossed_replies
 from fencepost.results.diagnosis.observations.observation import Culprit, Observation, seconds
-from fencepost.results.request_effects import frees_kernel_lock, may_write
+from fencepost.results.request_effects import frees_kernel_lock, is_read, may_write
 
 #: Events that are at most this far apart count as simultaneous. A traced client is slow.
 _MOMENT_NS = NANOSECONDS // 2
@@ -115,7 +115,7 @@ def _woken_by_waiter(blame: Blame, holder: Operation, rival: Operation) -> Obser
             seen = f"{blame.named(rival)} succeeded when client {blame.client(ahead)}, ahead of it, stopped waiting"
             deciding = [request.label for request in blame.lock_requests(holder)[-1:]]
             since = blame.sent_by(rival, end_of(ahead) - _MOMENT_NS, end_of(rival))
-            if not deciding or any(request.label in deciding or not blame.is_read(request) for request in since):
+            if not deciding or any(request.label in deciding or not is_read(request) for request in since):
                 return None
             hint = "a waiter that is woken must check again that no other client is ahead of it"
             return Observation(f"{seen}, and without another {deciding[0]}", hint, Culprit(rival, waited=True))

@@ -80,7 +80,7 @@ def _left_behind(blame: Blame, asked: Operation) -> Observation | None:
         return None
     if call.f != "acquire" or call.outcome == "ok" or call is asked:
         return None
-    written = dict.fromkeys(request.label for request in blame.lock_requests(call) if blame.changed_lock(request))
+    written = {request.label: request for request in blame.lock_requests(call) if blame.changed_lock(request)}
     if not written or blame.is_outdated(hit):
         return None
     seen = f"{blame.named(call)} had got as far as {', '.join(written)}, and {ending(call)}"
@@ -90,7 +90,7 @@ def _left_behind(blame: Blame, asked: Operation) -> Observation | None:
         hint = "set the expiry in the step that takes the lock"
     elif call.reason is Reason.STAGED:
         hint = "what a killed client leaves half written must expire, or be taken over"
-    return Observation(seen, hint, Culprit(call, hit))
+    return Observation(seen, hint, Culprit(call, hit if blame.changed_lock(hit) else [*written.values()][-1]))
 
 
 def _expiry_labels(blame: Blame, acquire: Operation) -> set[str]:

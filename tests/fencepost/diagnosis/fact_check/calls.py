@@ -311,7 +311,7 @@ CLAUSES = {
     "after which another client got the lock": that(is_between_grants),
     "a waiter was overtaken by one that asked {time} later": _overtaken,
     # Outages
-    "no client held the lock": _is_free,
+    "the lock should have been free": _is_free,
     "no acquire succeeded for {time}": _no_grant_for,
     "an acquire failed": lambda run: not run.is_ok(run.cited[-1]),
     rf"(?:clients? ([\d, ]*\d)|the clients of {{nodes}}) failed to ({'|'.join(_TASKS)}) for {{time}}": _kept_failing,

@@ -158,7 +158,7 @@ CLAUSES = {
     ],
     "went on after {request} was refused": that(_was_refused),
     r"went on after (\w+) returned False": lambda run, name: any(stack[0][2] == name for *_, stack in run.traces),
-    "removed another client's lock file": lambda run: any(
+    "(?:removed|tried to remove) another client's lock file": lambda run: any(
         _removers(run) - {f"client-{run.client(grant)}"} for grant in run.grants(among=run.cited)
     ),
     "which succeeded while another acquire held the lock": that(is_between_grants),
@@ -202,7 +202,7 @@ CLAUSES = {
             lasts(length, min(_answered_s(run, one), run.end_s(call)) - seconds(one)) for one in run.during(call, name)
         )
     ),
-    "removed a lock file that another client was using": that(
+    "(?:removed|tried to remove) a lock file that another client was using": that(
         lambda run, call: f"client-{run.client(call)}" in _removers(run)
     ),
     r"removed (\S+), so the two holders locked different files of that name": that(

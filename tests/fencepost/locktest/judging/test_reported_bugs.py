@@ -31,7 +31,7 @@ def test_the_bug_has_its_own_entry(name, case, claim, mistake, result_of):
     ("name", "claim", "function", "evidence"),
     first_quick(
         [
-            ("portalocker_115", "mutual-exclusion", "release", "removed"),
+            ("portalocker_115", "mutual-exclusion", "release", "tried to remove"),
             ("redis_py_621", "mutual-exclusion", "__enter__", "returned False"),
             ("python_redis_lock_35", "mutual-exclusion", "_lock_renewer", "sent SET"),
             ("filelock_640", "available", "_run_internal_method", "cancelled"),
