@@ -42,15 +42,17 @@ class Shrinking(Model):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("model", "measured", "exit_code", "measures"),
+    ("model", "seed", "measured", "exit_code", "measures"),
     [
-        pytest.param(StuckFollower, None, 1, False, id="it has served after a swap"),
-        pytest.param(Shrinking, "shrinks", 0, True, id="it shrinks"),
-        pytest.param(Shrinking, "fixed", 1, True, id="it never serves after a swap"),
-        pytest.param(Shrinking, asyncio.CancelledError, 2, True, id="the search ends during the measurement"),
+        # The seed decides whether a lock is granted after a swap before the first stall.
+        pytest.param(StuckFollower, 1, "fixed", 1, True, id="it stalls before it has served after a swap"),
+        pytest.param(StuckFollower, 2, None, 1, False, id="it has served after a swap"),
+        pytest.param(Shrinking, 1, "shrinks", 0, True, id="it shrinks"),
+        pytest.param(Shrinking, 1, "fixed", 1, True, id="it never serves after a swap"),
+        pytest.param(Shrinking, 1, asyncio.CancelledError, 2, True, id="the search ends during the measurement"),
     ],
 )
-def test_a_stall_after_a_swap(model, measured, exit_code, measures, tmp_path):
+def test_a_stall_after_a_swap(model, seed, measured, exit_code, measures, tmp_path):
     with mock.patch.object(quorum_probe, "measure", mock.AsyncMock(side_effect=itertools.repeat(measured))) as probe:
-        done, _ = run(model, "fuzz", adapter(), "--seeds", "1..6", "--store", tmp_path)
+        done, _ = run(model, "fuzz", adapter(), "--seeds", f"{seed}..{seed + 6}", "--store", tmp_path)
     assert (done.returncode, probe.called) == (exit_code, measures), done.stdout
