@@ -38,3 +38,14 @@ def test_an_old_path_is_the_same_module_as_the_new_one():
 def test_an_old_path_works_as_the_first_import_of_a_program(old):
     package, _, name = old.rpartition(".")
     subprocess.run([sys.executable, "-c", f"from {package} import {name}"], check=True)
+
+
+def test_importing_an_old_path_replaces_nothing_in_its_package():
+    """An import stores the module in its parent, over any function of that name. Only a fresh process can tell."""
+    program = """
+import importlib, inspect, sys
+for old in sys.argv[1:]:
+    package, _, name = old.rpartition(".")
+    assert inspect.ismodule(vars(importlib.import_module(package)).get(name, sys)), old
+"""
+    subprocess.run([sys.executable, "-c", program, *MOVED], check=True)

@@ -30,11 +30,10 @@ from fencepost.basics.vocabulary import CLAIMS, VERDICTS
 from fencepost.output.chance_table import ChanceTable
 from fencepost.output.report import clocks, moments, picture_svg, plot_data
 from fencepost.output.report.template_cache import TemplateCache
-from fencepost.results.entries import bug_entry, descriptions, phrases, run_entries
+from fencepost.results.entries import bug_entry, descriptions, leaders, phrases, run_entries
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.entries.explanation import in_reading_order
 from fencepost.results.entries.history_view import HistoryView
-from fencepost.results.entries.leaders import leaders
 from fencepost.results.stored_results import results_of
 
 #: The most findings shown per claim, and operations per finding.
@@ -184,7 +183,7 @@ def _plots(view: HistoryView, points: plot_data.Points, found_faults: Sequence[p
         ],
         "leaders": [
             {"time": bar.time / 1e6, "end": bar.end / 1e6, "node": bar.node, "term": bar.term, "row": bar.row}
-            for bar in leaders(view.timeline, end)
+            for bar in leaders.leaders(view.timeline, end)
         ],
         "phases": [{"time": phase.time_ns / 1e6, "name": phase.name} for phase in view.timeline.phases],
     }
