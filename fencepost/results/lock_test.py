@@ -201,23 +201,33 @@ class LockTestResult(msgspec.Struct, frozen=True):
         return self.weaknesses()
 
     def weaknesses(self, *, brief: bool = False, beside_advice: bool = False) -> Iterator[str]:
-        """Yield a phrase for everything that weakens the result. The released options no longer omit any."""
+        """Yield a phrase for everything that weakens the result.
+
+        `brief` omits what `tally` and `limits` say, and `beside_advice` the untested faults that `advice` explains.
+        """
         for limit in self.limits:
             if limit.is_grave:
                 remedy = f" ({limit.remedy})" if limit.remedy else ""
                 yield f"known limit ({limit.reason}): {severity.harm_of(limit.claims[0])}, as {limit.declared}{remedy}"
-        if minor := [limit.reason for limit in self.limits if not limit.is_grave]:
+        minor = [limit.reason for limit in self.limits if not limit.is_grave]
+        if minor and not brief:
             yield f"known limits: {', '.join(minor)}"
         if tolerated := [str(failure.id) for failure in (*self.parts, *self.unconfirmed) if failure.tolerated]:
             yield f"tolerated: {', '.join(tolerated)}"
         yield from self.weak_cases
-        yield from _count("undecided", (case for case in self.runs if case.doubts or case.unconfirmed))
-        yield from _count("ended in an error", (case for case in self.runs if case.error))
-        yield from _count("skipped", (case for case in self.cases if case.state is State.NOT_EXERCISED))
-        if self.left_out:
+        open_cases = {
+            "undecided": [case for case in self.runs if case.doubts or case.unconfirmed],
+            "ended in an error": [case for case in self.runs if case.error],
+            "skipped": [case for case in self.cases if case.state is State.NOT_EXERCISED],
+        }
+        for phrase, cases in open_cases.items():
+            if not (brief and phrase in self.tally):
+                yield from _count(phrase, cases)
+        if self.left_out and not brief:
             yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
-        if self.untested:
-            yield f"not tested: {', '.join(self.untested)}"
+        advice = " ".join(self.advice) if beside_advice else ""
+        if untested := [fault for fault in self.untested if f"'{fault}'" not in advice]:
+            yield f"not tested: {', '.join(untested)}"
         if self.problems:
             yield "incomplete"
 
