@@ -38,7 +38,10 @@ def found(tmp_path_factory):
 
 
 def assert_fits(lines):
-    assert len(lines) <= 40
+    """Each bug may add a short proof to the screen that the rest must fit."""
+    proofs = [proof.count("\n") for proof in re.findall(r"(?m)^ +Seen:.*\n(?: {11}.*\n)*", "\n".join(lines))]
+    assert max(proofs, default=0) <= 10
+    assert len(lines) - sum(proofs) <= 40
     assert [line for line in lines if len(line) > 100] == []
     assert any(line.startswith("1. ") for line in lines[:5])
     assert [line for line in lines if "VALID" in line] == lines[-1:]
