@@ -14,7 +14,7 @@ from fencepost.basics.exits import UserError
 
 #: Directories in the package `workloads`. If two files have the same name, the first wins,
 #: and the other is called FOLDER/NAME.
-FOLDERS = ("scenarios", "field", "stories", "suites")
+FOLDERS = ("scenarios", "field", "stories", "release", "suites")
 HOME = Path(workloads.__file__).parent
 
 

@@ -6,7 +6,7 @@ scenarios:
   - {scenario: mutex-kills, place: docker}
   - {scenario: mutex-partitions, place: docker}
   - {scenario: guarded-resource-pauses, place: docker}
-  - {scenario: release/power-failures.yaml, place: docker}
+  - {scenario: power-failures, place: docker}
   - {scenario: wall-clock-step, place: docker}
   - {scenario: waiter-queues, place: docker}
 planted:
