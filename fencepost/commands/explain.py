@@ -18,7 +18,6 @@ from checker.faults.rules import explained
 from checker.history import Event
 from checker.verdict import Excused
 from fencepost.basics import vocabulary
-from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
@@ -31,7 +30,7 @@ from fencepost.results.entries import bug_entry, phrases
 from fencepost.results.entries import explanation as story
 from fencepost.results.lock_test import read_test
 from fencepost.results.of_test import result_of
-from fencepost.results.stored_results import read_results, results_of
+from fencepost.results.stored_results import read_content, read_results, results_of
 from fencepost.runs.results import bug_report
 from fencepost.runs.store import last_suite
 
@@ -184,7 +183,7 @@ def _failure(
 def _results(path: Path) -> tuple[checker.Results, Sequence[Event]]:
     """Return a run's stored results and events, checking the history if no results can be read. Raises UserError."""
     folder = RunFolder(path)
-    if path.is_dir() and (results := document(folder.results)):
+    if path.is_dir() and (results := read_content(folder)):
         with suppress(msgspec.ValidationError):
             return results_of(results), checker.read(folder.history).events
     with external_formats.opened(path) as file:

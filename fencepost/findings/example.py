@@ -11,7 +11,7 @@ from pathlib import Path
 import yaml
 
 from checker.history import NEMESIS, Event
-from fencepost.basics.atomic_files import document, write_text
+from fencepost.basics.atomic_files import write_text
 from fencepost.basics.command_hints import NAME
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import history_excerpt
@@ -22,7 +22,7 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.same_bug import gravity, has_other_diagnosis
 from fencepost.results.entries import bug_entry, descriptions, explanation, node_logs
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.results.stored_results import finding_of
+from fencepost.results.stored_results import finding_of, read_content
 from fencepost.runs.results import analysis, bug_report
 from fencepost.scenario.reader import read_if_intact
 from fencepost.scenario.writer import dump_repro
@@ -149,7 +149,7 @@ class Example:
             folder_url="./",  # the finding has copies of the logs
             entries=[self._entry],
         )
-        analysis.write_report(target.report, self._events, document(run.results), about)
+        analysis.write_report(target.report, self._events, read_content(run), about)
 
 
 def has_story(folder: RunFolder) -> bool:

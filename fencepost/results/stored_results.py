@@ -36,14 +36,19 @@ _FAULT: dict[str, Any] = {
 AnyResults = Results | Mapping[str, Any] | None
 
 
+def read_content(folder: RunFolder) -> dict[str, Any]:
+    """Return the file as it was stored; it is empty if it is missing or damaged."""
+    return document(folder.results)
+
+
 def read_results(folder: RunFolder) -> Results:
     """Return the results in a directory of any release; they are empty if it has none. Raises ValidationError."""
-    return results_of(document(folder.results))
+    return results_of(read_content(folder))
 
 
 def read_ending(folder: RunFolder) -> dict[str, Any]:
     """Return the `run` section, which says how the run ended; it is empty if the run did not finish."""
-    return ending if isinstance(ending := document(folder.results).get("run"), dict) else {}
+    return ending if isinstance(ending := read_content(folder).get("run"), dict) else {}
 
 
 def write_results(folder: RunFolder, content: Mapping[str, Any]) -> None:

@@ -33,7 +33,7 @@ from fencepost.gates.suites import sanity_checks
 from fencepost.gates.suites.entry_runner import entry_of
 from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.results.of_test import judged
-from fencepost.results.stored_results import read_ending
+from fencepost.results.stored_results import read_content, read_ending
 from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
@@ -292,7 +292,7 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
 
     The stored results are trusted only for whether the harness failed or the run was interrupted.
     """
-    results = document(run.results)
+    results = read_content(run)
     recorded = read_ending(run)
     if (recorded.get("failure") and recorded.get("exit_code") != Exit.VIOLATED) or not results.get("claims"):
         located = {"run": {"folder": str(run.path)}} if results else None

@@ -16,13 +16,13 @@ from pathlib import Path
 from typing import Any
 
 from cluster.places.ownership_markers import Harness
-from fencepost.basics.atomic_files import document, masked_json
+from fencepost.basics.atomic_files import masked_json
 from fencepost.basics.exits import Exit, UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.gates.suites.planning import Job
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
-from fencepost.results.stored_results import read_ending
+from fencepost.results.stored_results import read_content, read_ending
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.store import last_suite, layout
@@ -231,7 +231,7 @@ def _entry(line: Mapping[str, Any], store: Path) -> Entry:
     run = store.joinpath(*Path(line["folder"]).parts[-2:])
     if copy := read_ending(RunFolder(run)).get(COPY):
         run = store / copy["test"]
-    results = document(RunFolder(run).results)
+    results = read_content(RunFolder(run))
     return replace(
         entry, results={**results, "run": {**results.get("run", {}), "folder": str(run)}} if results else None
     )

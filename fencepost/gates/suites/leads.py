@@ -9,7 +9,6 @@ from pathlib import Path
 
 from checker import Verdict
 from fencepost.basics import command_hints
-from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import quoted
 from fencepost.findings.finding import Finding
@@ -17,6 +16,7 @@ from fencepost.findings.sightings import commit_of
 from fencepost.results.bugs.signature import TEST_KINDS
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.stored_results import read_content
 from fencepost.runs.results.result_entry import Entry
 
 
@@ -86,7 +86,7 @@ def _last_passed(finding: Finding, run: RunFolder) -> str | None:
         other = RunFolder(path)
         same_kind = other.test.exists() == (finding.signature.kind in TEST_KINDS)
         earlier = path.name < finding.first.time.replace(":", "-")
-        valid = same_kind and earlier and document(other.results).get("verdict") == Verdict.VALID
+        valid = same_kind and earlier and read_content(other).get("verdict") == Verdict.VALID
         if valid and (commit := commit_of(other)) != finding.first.commit:
             return commit
     return None

@@ -15,7 +15,6 @@ from msgspec.structs import force_setattr
 from checker import Finding, Verdict, severity
 from checker.claims import fencing
 from fencepost.basics import vocabulary
-from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.bugs import former_ids
 from fencepost.results.bugs.bug import Bug
@@ -26,6 +25,7 @@ from fencepost.results.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.results.diagnosis.frames import Source
 from fencepost.results.diagnosis.mistakes import Mistake
 from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.stored_results import read_content
 
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
 BASICS = "basic use"
@@ -172,7 +172,7 @@ def identify(
     for one in (own, *others):
         if (request := former_ids.request_as_seen(one.request, system)) != one.request:
             others.append(replace(one, request=request))
-    whole_runs = (former_ids.of_whole_run(document(run.results), system, library) for run in runs)
+    whole_runs = (former_ids.of_whole_run(read_content(run), system, library) for run in runs)
     others += former_ids.of_cases(claim, whole_runs, faultless=trigger.situation.startswith(NO_FAULT))
     others += former_ids.with_masked_names([own, *others])
     return Bug(BugEntry(claim, ""), own, tuple(others))

@@ -12,7 +12,6 @@ from checker import Verdict
 from checker.claims import asserted
 from checker.history import History, HistoryError
 from checker.severity import is_safety
-from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.output.report import picture_svg
@@ -24,7 +23,7 @@ from fencepost.results.entries import bug_entry, explanation
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.results.entries.run_entries import LibraryRun
 from fencepost.results.lock_test import read_test
-from fencepost.results.stored_results import finding_of, read_results, results_of
+from fencepost.results.stored_results import finding_of, read_content, read_results, results_of
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from workloads.spec import Step
@@ -38,7 +37,7 @@ def read(folder: RunFolder, results: Mapping[str, Any] | None = None) -> list[Bu
             return [_with_example(test.identify(failure, folder)) for failure in test.failures]
     entries = bug_entry.read(folder.path)
     bugs = []
-    for bug in same_bug.within_a_run(list(_violations(folder, results or document(folder.results)))):
+    for bug in same_bug.within_a_run(list(_violations(folder, results or read_content(folder)))):
         # A run stores an entry for only its first and its worst violations.
         if stored := next((entry for entry in entries if _describes(entry, bug)), None):
             entries.remove(stored)

@@ -25,7 +25,7 @@ from cluster.wire import log
 from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
-from fencepost.results.stored_results import results_of
+from fencepost.results.stored_results import read_content, results_of
 from fencepost.runs.results import judging, node_evidence, record
 from fencepost.runs.results.record import Record, Rules
 from fencepost.scenario import Scenario, ScenarioError, adapters, read
@@ -210,7 +210,7 @@ class StoredRun:
 
     @cached_property
     def _document(self) -> dict[str, Any]:
-        return document(self.folder.results)
+        return read_content(self.folder)
 
     @property
     def _ending(self) -> dict[str, Any] | None:

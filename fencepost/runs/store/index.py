@@ -17,8 +17,8 @@ from typing import Any
 
 from cluster.code_identity import Subject, combined
 from fencepost.basics import audit_folder
-from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
+from fencepost.results.stored_results import read_content
 from fencepost.runs.store.layout import SCRATCH
 from fencepost.scenario.reader import read_if_intact
 
@@ -150,7 +150,7 @@ def _subfolders(path: str) -> Iterator[os.DirEntry[str]]:
 
 def _read(store: Path, name: str) -> Run:
     folder = RunFolder(store / name)
-    results = document(folder.results)
+    results = read_content(folder)
     run = _of(results, "run", dict) or {}
     planned = None if run else read_if_intact(folder.scenario)
     recorded = folder.recorded()
