@@ -1,4 +1,4 @@
-"""Verifies verdicts on `ghosts`: in the final phase of a run, every key could be acquired.
+"""Verifies verdicts on `ghosts`: in the final phase of a run, the workload's keys could be acquired.
 
 A violation is proved by the last attempt on a key: it was refused, and no attempt of the phase succeeded, although the
 lease of every possible holder had expired. `valid` is confirmed by one pass over all keys.
@@ -18,6 +18,8 @@ STATE_LOSING_FAULTS = (
     "disk-truncate", "disk-restore", "disk-wipe", "restart", "power-cut", "upgrade",
 )  # fmt: skip
 CLEAN_UP_NS = 3 * 10**9
+#: The `step` of a keeper's acquires. Its keys are outside the claim, because their leases outlast the final phase.
+KEEPER = "(keeper)"
 
 
 def verify(history: History, _: Promises, proof: Proof) -> None:
@@ -27,10 +29,11 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
     if not final:
         raise Rejected("the history has no final phase")
     calm = _stable_from(history)
+    keys = {key for key, calls in history.by_key.items() if calls[0].value.get("step") != KEEPER}
     last: dict[str, Operation] = {}
     had: set[str] = set()
     for one in history.operations:
-        if one.f == "acquire" and one.index > final[-1]:
+        if one.f == "acquire" and one.index > final[-1] and one.key in keys:
             last[one.key] = one
             had |= {one.key} if one.outcome == "ok" else set()
     if proof.verdict == "invalid":
@@ -39,7 +42,7 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
         if attempt is not None and refused and not _may_be_held(history, attempt, calm):
             return
         raise Rejected("the cited operation does not show that a key could not be acquired")
-    if not last or set(last) != set(history.by_key):
+    if not last or set(last) != keys:
         raise Rejected("not every key was tried in the final phase")
     for key in set(last) - had:
         if not _may_be_held(history, last[key], calm):

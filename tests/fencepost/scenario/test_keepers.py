@@ -12,6 +12,7 @@ from fencepost.campaigns.libraries import fixture_scenario
 from fencepost.campaigns.shrinking.candidates import made_explicit
 from fencepost.scenario import ScenarioError, dump, keepers, load, override, shipped
 from fencepost.scenario.brief import dump_brief
+from tests.fencepost.typed import fencepost
 
 WORKLOAD = {"kind": "mutex", "clients": 3, "keys": 1, "rate": "9/s", "lease": "1s", "hold": "10ms"}
 KILL = {"fault": "kill", "target": "leader", "at": "1s", "for": "2s"}
@@ -88,3 +89,11 @@ def test_the_pytest_fixture_keeps_locks_across_a_failover_and_a_restart(tmp_path
     scenario = load(tmp_path / "s.yaml")
     assert [spec.target for spec in scenario.nemesis] == targets
     assert keepers.plan(scenario).abandoned
+
+
+def test_an_audit_with_keepers_verifies(tmp_path):
+    """The verifier shares no rule with the checker, so it must know by itself which keys the final phase leaves out."""
+    loaded(tmp_path / "s.yaml", {"keepers": 5}, place="sim", time_limit="8s", checks=["mutual-exclusion", "ghosts"])
+    assert fencepost("audit", "s.yaml", "--subject", "s.yaml", "--out", "audit", cwd=tmp_path).returncode == 0
+    done = fencepost("audit", "verify", "audit", cwd=tmp_path)
+    assert done.returncode == 0, done.stdout
