@@ -162,6 +162,8 @@ class HostAgent(Agent):
                     await self._mount.lose()
             case "stop":
                 await process.stop()
+            case "await-journal" if isinstance(process, UnitProcess):
+                await process.await_journal()
             case "confirm-ended":
                 await process.confirm_ended()
             case "pause":

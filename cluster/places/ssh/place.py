@@ -464,8 +464,10 @@ class SshPlace(LinkDelegation):
         await self._agents.close()
         problems: list[str] = []
         try:
-            if self._forwards and not self._service.systemd_unit:  # a unit gets its own time to stop, below
-                stopping = (self._ask(node, "stop") for node in self._nodes if node not in self._agents.lost)
+            if self._forwards:
+                # A unit gets its own time to stop, below.
+                ending = "await-journal" if self._service.systemd_unit else "stop"
+                stopping = (self._ask(node, ending) for node in self._nodes if node not in self._agents.lost)
                 outcomes = await asyncio.gather(*stopping, return_exceptions=True)
                 problems += [str(outcome) for outcome in outcomes if isinstance(outcome, PlaceError)]
         finally:

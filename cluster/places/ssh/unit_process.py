@@ -19,14 +19,16 @@ import psutil
 
 from cluster.address import Address
 from cluster.places import host_maintenance_script as script
-from cluster.places.processes.node_log import NodeLog
+from cluster.places.processes.node_log import TAIL_LINES, NodeLog
 from cluster.places.processes.node_process import NodeProcess
 
 #: Where systemd's hierarchy is mounted with cgroup v2, and with v1.
 HIERARCHIES = ("/sys/fs/cgroup", "/sys/fs/cgroup/systemd")
 #: How long a start waits for the unit's first process, so that an early kill finds it.
 SPAWN_BUDGET_S = 3.0
-SPAWN_POLL_S = 0.02
+POLL_S = 0.02
+#: How long the end of a run waits for the journal's last lines, which never reach the log if they are part of a flood.
+JOURNAL_BUDGET_S = 3.0
 
 
 class UnitProcess(NodeProcess):
@@ -34,16 +36,28 @@ class UnitProcess(NodeProcess):
         super().__init__(node, log, serves=serves)
         self._unit = unit
         self._group = ""
+        self._query: tuple[str, ...] = ()
         self._journal: asyncio.subprocess.Process | None = None
 
     async def _begin(self, started: Callable[[psutil.Process], object] | None, *argv: str, **options: Any) -> None:
         if self._journal is None:
-            follow = ("--follow", "--no-tail", "--all", "--quiet", "--output=cat", f"--since=@{time.time():.6f}")
-            self._journal = await asyncio.create_subprocess_exec("journalctl", "-u", self._unit, *follow, **options)
+            self._query = "-u", self._unit, "--all", "--quiet", "--output=cat", f"--since=@{time.time():.6f}"
+            follow = "journalctl", *self._query, "--follow", "--no-tail"
+            self._journal = await asyncio.create_subprocess_exec(*follow, **options)
         await super()._begin(started, *argv, **options)
         deadline = time.monotonic() + SPAWN_BUDGET_S
         while not self.members() and self.live_pid is not None and time.monotonic() < deadline:
-            await asyncio.sleep(SPAWN_POLL_S)
+            await asyncio.sleep(POLL_S)
+
+    async def await_journal(self) -> None:
+        """Wait until the log has the unit's latest lines. journald notifies its followers only after a delay."""
+        if self._journal is None:
+            return
+        journal = await asyncio.to_thread(script.output_of, "journalctl", *self._query, budget_s=JOURNAL_BUDGET_S)
+        latest = "".join((journal or "").splitlines(keepends=True)[-TAIL_LINES:]).encode()
+        deadline = time.monotonic() + JOURNAL_BUDGET_S
+        while latest not in self.log.read(0)[0] and time.monotonic() < deadline:
+            await asyncio.sleep(POLL_S)
 
     def members(self) -> list[int]:
         # A stopped unit has no group, and the empty name would stand for every process of the host.
