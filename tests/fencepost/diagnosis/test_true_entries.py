@@ -1,5 +1,6 @@
 """Every statement of an entry agrees with its history. `test_recordings` does the same for the recordings of tests."""
 
+import itertools
 import re
 from dataclasses import replace
 
@@ -8,8 +9,9 @@ import pytest
 from rich.console import Console
 
 from checker import History, Options
+from fencepost.campaigns.fuzzing.simulated import short_variants, variants
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
-from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
+from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS, first_seed, scenarios_for
 from fencepost.results.entries import picture_text
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs import runner
@@ -114,5 +116,29 @@ def test_it_notices_a_line_that_was_not_logged_or_executed_before_the_violation(
 @pytest.mark.parametrize("mutant", TARGETED_SCENARIOS)
 def test_the_entries_of_a_mutant_are_true(mutant, tmp_path):
     plans = (replace(one, place="sim", mutant=mutant, seed=seed) for seed in SEEDS for one in scenarios_for(mutant))
+    failing = next(plan for plan in plans if simulate(plan).violated)
+    checked_entries.check_run(runner.run(failing, tmp_path, Console(quiet=True), summary=False).folder)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "mutant",
+    [
+        "keys-without-case",
+        "countdown-ended-by-key",
+        "lease-in-16-bits",
+        "short-lease-behind-long",
+        "cuts-behind-appends",
+        "client-asks-its-node",
+        "client-counts-its-wait",
+        "client-mixes-tokens",
+        "client-remembers-refusals",
+        "client-repeats-releases",
+        "client-whole-seconds",
+    ],
+)
+def test_the_entries_of_a_mutant_without_a_scenario_of_its_own_are_true(mutant, tmp_path):
+    suited = itertools.cycle(filter(short_variants.applies_to, scenarios_for(mutant)))
+    plans = (variants.variant(replace(next(suited), mutant=mutant), first_seed(mutant, run)) for run in range(200))
     failing = next(plan for plan in plans if simulate(plan).violated)
     checked_entries.check_run(runner.run(failing, tmp_path, Console(quiet=True), summary=False).folder)
