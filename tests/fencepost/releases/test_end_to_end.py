@@ -28,7 +28,7 @@ def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout
 
-    for version, code, text in [("1.0", 0, "1 passed"), ("1.1", 1, "\nNEW "), ("1.2", 0, "\nFixed: ")]:
+    for version, code, text in [("1.0", 0, "\nVALID: "), ("1.1", 1, "\nNEW "), ("1.2", 0, "\nFixed: ")]:
         git(repository, "checkout", "-q", f"v{version}")
         assert text in fencepost(code, "suite", "chaos/load.yaml", "--fail-on", "new")
     broken = f"latch 1.1 ({git(repository, 'rev-parse', 'v1.1')[:7]})"
