@@ -64,6 +64,7 @@ def check(
         coverage_floor,
         log_messages,
         node_exits,
+        release_answers,
         replica_digests,
         unexpected_exceptions,
     )
@@ -122,6 +123,7 @@ def check(
         results = verdicts.applied(unseen_syncs.marked(results, timeline), chances, promises, is_run=bool(options.plan))
         warnings = (*history.warnings, *_exempted_overlaps(results, promises))
         warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
+        warnings += (*release_answers.warnings(release_answers.contradicted(results), promises),)
         if node_exits.CLAIM in wanted:
             warnings += (*node_exits.notes(history.events, timeline, options.recovery_s_max),)
         if replica_digests.CLAIM in wanted and options.evidence is None:
@@ -144,6 +146,8 @@ def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: 
 
     timeline = replace(timeline, nodes=timeline.nodes or options.nodes)
     promises = options.promises or seen_in(operations)
+    if options.definite_answers:
+        promises = replace(promises, answers="definite")
     return Exemptions(
         promises,
         options.clock_error,

@@ -88,6 +88,8 @@ class Options:
     writes: Mapping[int, Writes] = field(default_factory=dict)
     #: The ids of the scripted acquires that wait for a service which must serve them.
     must_serve: tuple[str, ...] = ()
+    #: Adds the promise `answers: definite` to those that are declared or inferred.
+    definite_answers: bool = False
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

@@ -18,8 +18,20 @@ Quorum = Literal["fixed", "shrinks"]
 OnLoss = Literal["continues", "exits"]
 Session = Literal["per-client", "per-connection", "per-lock"]
 OnDisconnect = Literal["ends", "keeps"]
+Answers = Literal["cautious", "definite"]
 Event = Literal["restart", "failover", "minority"]
 
+#: The values of the promises that are a single word and need not be declared.
+CHOICES: dict[str, tuple[str, ...]] = {
+    "clock": get_args(Clock),
+    "connects_to": get_args(ConnectsTo),
+    "fsync": get_args(Fsync),
+    "quorum": get_args(Quorum),
+    "on_loss": get_args(OnLoss),
+    "session": get_args(Session),
+    "on_disconnect": get_args(OnDisconnect),
+    "answers": get_args(Answers),
+}
 
 #: Every event that a lock can promise to survive.
 EVERYTHING: tuple[Event, ...] = get_args(Event)
@@ -69,6 +81,8 @@ class Promises:
     - `on_disconnect`: when a connection closes, the server "ends" its session, or "keeps" it until its timeout.
       None: not declared, which is judged like "ends".
     - `min_lease_s`: the shortest lease that the lock grants, in seconds. None: any.
+    - `answers`: after a fault, a client may say "not held" or refuse a lock because it is "cautious". "definite": each
+      answer is the server's own, and a client in doubt raises. None: not declared, which is judged like "cautious".
     """
 
     tokens: Tokens = "none"
@@ -88,6 +102,7 @@ class Promises:
     session: Session | None = None
     on_disconnect: OnDisconnect | None = None
     min_lease_s: float | None = None
+    answers: Answers | None = None
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -112,19 +127,9 @@ class Promises:
         shortest = self.min_lease_s
         if shortest is not None and (type(shortest) not in (int, float) or not 0 < shortest <= MIN_LEASE_S_MAX):
             raise PromiseError(f"min_lease_s is {shortest!r}; expected seconds, above 0 and up to {MIN_LEASE_S_MAX}")
-        if self.clock is not None:
-            _one_of("clock", self.clock, get_args(Clock))
-        if self.connects_to is not None:
-            _one_of("connects_to", self.connects_to, get_args(ConnectsTo))
-        if self.fsync is not None:
-            _one_of("fsync", self.fsync, get_args(Fsync))
-        if self.quorum is not None:
-            _one_of("quorum", self.quorum, get_args(Quorum))
-        if self.on_loss is not None:
-            _one_of("on_loss", self.on_loss, get_args(OnLoss))
-        for name, values in (("session", Session), ("on_disconnect", OnDisconnect)):
+        for name, values in CHOICES.items():
             if (declared := getattr(self, name)) is not None:
-                _one_of(name, declared, get_args(values))
+                _one_of(name, declared, values)
         if self.shared and self.permits > 1:
             raise PromiseError("a lock is either a semaphore (permits) or a read-write lock (shared); found both")
 

@@ -13,15 +13,22 @@ nothing that the holder needs, or if the holder has been granted a lock since th
 A release is exempt only if a fault disturbed the call itself, and not if that fault merely delayed or lost a message: a
 library that retries must recognise that its first attempt succeeded. No answer is judged after another release that may
 have worked. Releasing a session lock may succeed although the session is over; the claim `told` covers that case.
+
+Under the promise `answers: definite`, no answer is mere caution. A fault then exempts one only if it can have ended the
+grant, as for mutual exclusion. An acquire must also not be refused a key that no other call has asked for, as happens
+when a retry meets its own grant. Without the promise, the exempt answers that contradict a grant are only counted.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 
 from checker.bounds import EARLY_NS
 from checker.claims.holder_lookup import Holders
+from checker.error_reasons import HELD
 from checker.explain.finding_messages import FindingBuilder, make_room
+from checker.faults.clock_shifts import broken_assumption
 from checker.faults.exemptions import Exemptions
 from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS
 from checker.faults.faults_during_calls import FaultWindows
@@ -30,6 +37,7 @@ from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Hold
 from checker.operations import LOST, confirms_hold
+from checker.promises import Promises
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -38,11 +46,16 @@ CLAIM = "answers"
 #: Faults after which a library may retry a request.
 _RETRIED = kinds_with(Effect.DROPS, Effect.REJECTS)
 
+#: A headline, and the operations to cite with their roles.
+_WrongAnswer = tuple[str, list[tuple[Operation, str]]]
+
 
 def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, terms: LeaseTerms) -> ClaimResult:
     permits, session = exemptions.promises.permits, exemptions.promises.lease == "session"
-    findings: list[Finding] = []
-    violations = judged = disturbed = 0
+    definite = exemptions.promises.answers == "definite"
+    wrong = list(_refusals_of_unused_keys(history, narrator, exemptions)) if definite else []
+    judged = len(wrong)
+    disturbed = doubted = 0
     served = _latest_grants(history)
     for operations in history.by_key.values():
         holders = Holders(operations, terms, permits=permits)
@@ -54,23 +67,55 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
             if session and answer.f == "release" and answer.outcome == "ok":
                 judged += terms.ends(grant) > (answer.invoke.time, answer.index)
                 continue
-            if _disturbed(grant, calls, answer, served.get(answer.index, grant), exemptions):
-                disturbed += 1
-                continue
+            is_exempt = partial(_disturbed, grant, calls, answer, served.get(answer.index, grant), exemptions)
+            exempt = is_exempt(definite=definite)
+            disturbed += exempt
             if any(_may_have_worked(one, answer) for one in calls):
                 continue
-            judged += 1
+            judged += not exempt
             if answer.f == "release" and answer.outcome == "ok" and holders.is_latest(grant, answer):
                 continue  # only a later grant can contradict it
             found = _wrong_answer(holders.hold(grant), answer, holders, terms, narrator)
-            violations += found is not None
-            if found is not None and make_room(findings, grant.key, narrator.findings_max):
-                headline, roles = found
-                data = {"kind": "untrue-answer"}
-                findings.append(narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=grant.key, data=data))
-    numbers = {"answers": judged, "violations": violations}
+            if found and exempt:
+                doubted += not is_exempt(definite=True)
+            elif found:
+                wrong.append(found)
+    findings: list[Finding] = []
+    for headline, roles in wrong:
+        key = roles[0][0].key
+        if make_room(findings, key, narrator.findings_max):
+            data = {"kind": "untrue-answer"}
+            findings.append(narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=key, data=data))
+    numbers = {"answers": judged, "violations": len(wrong)} | ({"contradicted": doubted} if doubted else {})
     exempted = {"fault before the answer": disturbed} if disturbed else {}
-    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged, exempted)
+    return ClaimResult(Verdict.INVALID if wrong else Verdict.VALID, tuple(findings), numbers, judged, exempted)
+
+
+def contradicted(claims: Mapping[str, ClaimResult]) -> int:
+    """Return the number of wrong answers that are exempt only because the client may be cautious."""
+    return int(claims[CLAIM].numbers.get("contradicted", 0)) if CLAIM in claims else 0
+
+
+def warnings(count: int, promises: Promises) -> Iterator[str]:
+    """Yield a warning about `count` contradicted answers, unless the lock declares that it is cautious."""
+    if count and promises.answers is None:
+        yield (
+            f'the history contradicts {count:,} answer{"s" * (count > 1)} after a fault, such as "not held" for a held'
+            " lock. A cautious client may answer so. If yours only passes on its server's answers, declare the promise"
+            " `answers: definite` (for `check`: --definite-answers), and this becomes a violation"
+        )
+
+
+def _refusals_of_unused_keys(
+    history: History, narrator: FindingBuilder, exemptions: Exemptions
+) -> Iterator[_WrongAnswer]:
+    """Yield each key's first call if it was refused during a fault. Without a fault, `available` reports that."""
+    faults = FaultWindows(exemptions.impacts)
+    for key, (first, *later) in history.by_key.items():
+        is_alone = not later or later[0].index > first.end
+        if (first.f, first.outcome, first.error) == ("acquire", "fail", HELD) and is_alone and faults.during(first):
+            headline = f"key {key!r}: {narrator.who(first)} was refused a lock that no other client had requested"
+            yield headline, [(first, "reported that another client held the lock")]
 
 
 def _latest_grants(history: History) -> dict[int, Operation]:
@@ -86,7 +131,13 @@ def _latest_grants(history: History) -> dict[int, Operation]:
 
 
 def _disturbed(
-    grant: Operation, calls: Sequence[Operation], answer: Operation, served: Operation, exemptions: Exemptions
+    grant: Operation,
+    calls: Sequence[Operation],
+    answer: Operation,
+    served: Operation,
+    exemptions: Exemptions,
+    *,
+    definite: bool,
 ) -> bool:
     tolerated = exemptions.tolerated
     impacts = exemptions.impacts
@@ -96,6 +147,8 @@ def _disturbed(
     shift_ns = tolerated.slight_shifts_ns(since_grant)
     if shift_ns and answer.last_time + shift_ns + EARLY_NS >= grant.invoke.time + (grant.lease_ns or 0):
         return True
+    if definite:
+        return broken_assumption(exemptions.overlap_timeline, grant.index, answer.end) is not None
     is_reliable = since_grant and exemptions.promises.lease == "ends" and _are_prompt(calls, answer)
     if is_reliable and (
         tolerated.is_bystander(answer, since_grant) or tolerated.has_adjusted(answer, served, since_grant)
@@ -135,7 +188,7 @@ def _may_have_worked(release: Operation, answer: Operation) -> bool:
 
 def _wrong_answer(
     hold: Hold, answer: Operation, holders: Holders, terms: LeaseTerms, narrator: FindingBuilder
-) -> tuple[str, list[tuple[Operation, str]]] | None:
+) -> _WrongAnswer | None:
     """Return a headline and the operations to cite if `answer` misreports whether `hold` was in force, else None."""
     assert answer.completion is not None
     grant = holders.grant(hold)

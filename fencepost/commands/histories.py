@@ -68,6 +68,10 @@ def check(
         bool,
         typer.Option("--tokens-dense", help="Tokens are consecutive, and the history has every acquire."),
     ] = False,
+    definite_answers: Annotated[
+        bool,
+        typer.Option("--definite-answers", help='Each "not held" is the server\'s own answer, even after a fault.'),
+    ] = False,
     settle: Annotated[
         bool,
         typer.Option(help="Resolve operations of unknown outcome from the nodes' logs, if available."),
@@ -178,6 +182,8 @@ def check(
     recorded = fields is not None or check_recordings.is_recording(history)
     if recorded and certificate is not None:
         raise UserError("--certificate needs a history in one total order, which recordings and logs lack; omit it")
+    if definite_answers and (recorded or model is not None):
+        raise UserError("--definite-answers does not apply to recordings, logs or --model; omit it")
     if all_recorded and not recorded:
         raise UserError(
             "--all-recorded can be used only with a directory recorded by fencepost.watch, or with logs and --fields"
@@ -186,6 +192,9 @@ def check(
         expect_writable(junit)
 
     def adjusted(request: Request) -> Request:
+        if definite_answers:
+            options = replace(request.options, definite_answers=True)
+            request = structs.replace(request, options=options, claims=(*request.claims, "answers"))
         dense = replace(request.options, tokens_dense=True)
         return structs.replace(request, options=dense) if tokens_dense else request
 

@@ -221,13 +221,7 @@ def _promises(item: Item) -> dict[str, Any]:
         "session_timeout_s": lambda one: one.number() or one.text("seconds"),  # Promises checks the range
         "min_lease_s": lambda one: one.number() or one.text("seconds"),
         "expiry_factor": lambda one: one.number() or one.text("a factor"),
-        "clock": one_of(get_args(promises.Clock)),
-        "connects_to": one_of(get_args(promises.ConnectsTo)),
-        "fsync": one_of(get_args(promises.Fsync)),
-        "quorum": one_of(get_args(promises.Quorum)),
-        "on_loss": one_of(get_args(promises.OnLoss)),
-        "session": one_of(get_args(promises.Session)),
-        "on_disconnect": one_of(get_args(promises.OnDisconnect)),
+        **{name: one_of(values) for name, values in promises.CHOICES.items()},
         "fair": Item.boolean,
         "shared": Item.boolean,
     }

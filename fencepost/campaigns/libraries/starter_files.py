@@ -85,6 +85,8 @@ def service(name: str, folder: Path, compose: Sequence[Path] = ()) -> Skeleton:
     own = own or [file for file in _COMPOSE_FILES if (folder / file).exists()][:1]
     named = json.dumps(own if len(own) > 1 else next(iter(own), "compose.yaml"), ensure_ascii=False)
     client = _filled("service-client.py", module).replace('"compose.yaml"', named)
+    if not own:  # the example's release always succeeds
+        client = client.replace("# unpromised", "unpromised")
     example = {"compose.yaml": "service-compose.yaml", f"{module}_server.py": "service-server.py"}
     files = {
         **{file: _filled(template, module) for file, template in example.items() if not own},

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from checker.claims import fairness, leases
+from checker.claims import fairness, leases, release_answers
 from checker.severity import is_safety
 from fencepost.basics.run_folder import RunFolder
 
@@ -29,7 +29,7 @@ _KIND = {
     "connects_to": None,
 }
 #: The promises that exempt nothing in a run without faults.
-_OF_FAULTS = ("survives", "clock", "fsync", "quorum", "session", "on_disconnect", "connects_to")
+_OF_FAULTS = ("survives", "clock", "fsync", "quorum", "session", "on_disconnect", "connects_to", "answers")
 
 
 def recorded(run: RunFolder) -> dict[str, Any]:
@@ -45,6 +45,8 @@ def given_up(then: Mapping[str, Any], now: Mapping[str, Any], checks: tuple[str,
     ignored = set() if has_faults else set(_OF_FAULTS)
     if checks and fairness.CLAIM not in checks:
         ignored.add("fair")
+    if checks and release_answers.CLAIM not in checks:
+        ignored.add("answers")
     if checks and leases.CLAIM not in checks and all(map(is_safety, checks)):  # a late expiry is never unsafe
         ignored.add("expiry_factor")
     name = next((name for name in _changed(then, now) if name not in ignored), None)
@@ -59,6 +61,8 @@ def _changed(then: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[str]:
         yield "survives"
     if now.get("expiry_factor", 1) > then.get("expiry_factor", 1):
         yield "expiry_factor"
+    if then.get("answers") == "definite" and now.get("answers") != "definite":
+        yield "answers"
     for name, values in _STRENGTH.items():
         if now.get(name) in values and then.get(name, values[-1]) in values[values.index(now[name]) + 1 :]:
             yield name

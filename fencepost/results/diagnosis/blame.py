@@ -445,7 +445,7 @@ class Blame(Exchanges):
     @property
     def _loss(self) -> tuple[Operation, Operation] | None:
         """The grant that was lost, and the call that showed it."""
-        if self.finding.claim == release_answers.CLAIM:
+        if self.finding.claim == release_answers.CLAIM and self.grants:
             return (self.grants[0], self.cited[-1]) if self.cited[-1].outcome == "fail" else None
         if self.finding.claim in EXCLUSION and len(self.grants) == 2 and not self.stale_token:
             first, second = sorted(self.grants, key=self.decided)  # a paused client may learn of its grant last

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from checker.chance_counts import Count, of_exclusion
 from checker.chances import verdicts
+from checker.claims import release_answers
 from checker.claims.catalog import EXCLUSION
 from checker.grouping import grouped
 from checker.severity import is_safety
@@ -156,6 +157,7 @@ def notes(subject: LockUnderTest, log: RunLog, omissions: Omissions) -> Iterator
     """Yield the remarks on how the test deviated from its plan, and on what its reruns changed."""
     yield from _basic_notes(log)
     yield from omissions.notes
+    yield from release_answers.warnings(sum(log.contradicted.values()), subject.promises)
     if subject.spec.explore is not None and omissions.unfinished and not log.forgotten:
         yield "the search ended within the cases of `test`, before any random sequence"
     if not subject.networked and log.protocol.get(baseline_cases.ACQUIRE) == []:

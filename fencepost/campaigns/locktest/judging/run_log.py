@@ -12,10 +12,12 @@ import copy
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from pathlib import Path
 from typing import Any
 
 from checker import Finding
 from checker.chance_counts import Chances, FaultCounts, total
+from checker.claims import release_answers
 from fencepost.campaigns.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.campaigns.locktest.cases.baseline_cases import Situation
 from fencepost.campaigns.locktest.cases.baseline_requests import Request
@@ -100,6 +102,8 @@ class RunLog:
         #: The number of random cases that showed nothing new.
         self.forgotten = 0
         self._forgotten_chances: Chances = {}
+        #: By run directory: the wrong answers that were exempt as caution. It includes the runs that were removed.
+        self.contradicted: dict[Path, int] = {}
         #: The requests that each fault-free trace has recorded.
         self.protocol: dict[Situation, list[Request]] = {}
         #: By what a failed basic check tried: the run that repeated its calls. That run only explains the failure.
@@ -139,6 +143,14 @@ class RunLog:
 
     def append(self, run: Run) -> None:
         self._runs.append(run)
+        self.count_answers(run.attempt)
+
+    def count_answers(self, attempt: Attempt) -> None:
+        if count := release_answers.contradicted(attempt.evidence.results.claims):
+            self.contradicted = {
+                **self.contradicted,
+                attempt.outcome.folder.path: count,
+            }  # a snapshot shares the old one
 
     def prepend(self, run: Run) -> None:
         """Add a run before all others, since the first run of a cause is the example in its report."""

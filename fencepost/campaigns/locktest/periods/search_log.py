@@ -14,6 +14,7 @@ from collections.abc import Hashable, Sequence
 from pathlib import Path
 
 from checker import Finding
+from checker.claims import release_answers
 from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety
 from fencepost.basics.atomic_files import masked_json
@@ -63,6 +64,7 @@ class SearchLog:
 
     def add(self, attempt: Attempt, earlier: Sequence[str]) -> None:
         """Take a period. `earlier` has the kinds of fault that its cluster had before it, the latest first."""
+        self._log.count_answers(attempt)
         self.seconds += attempt.seconds
         self.faults += len(attempt.evidence.timeline.faults)
         if attempt.violations:
@@ -195,6 +197,7 @@ def _traits(attempt: Attempt) -> set[Hashable]:
         traits |= {("fault", kind, *guarantee) for kind in kinds for guarantee in attempt.guarantees.items()}
         counts = ((kind, *count) for kind, fault in attempt.chances.items() for count in fault.guarantees.items())
         traits |= {("chance", kind, name, bool(count.chances)) for kind, name, count in counts if count.calls}
+    traits.add(("contradicted", bool(release_answers.contradicted(attempt.evidence.results.claims))))
     traits |= {("limit", *limit) for limit in attempt.limits}
     return traits | {("error", bool(attempt.error)), ("gap", bool(attempt.gap)), ("starved", attempt.starved)}
 

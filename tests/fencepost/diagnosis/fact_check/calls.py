@@ -288,6 +288,9 @@ CLAUSES = {
     "{client} was told that it did not hold the lock, although it should have": lambda run, client: any(
         answer in run.cited and answer not in run.grants() for _, answer in losses(run, client)
     ),
+    "{client} was refused a lock that no other client had requested": lambda run, client: any(
+        run.client(call) == client and run.error(call) == "held" for call in run.cited
+    ),
     "{client} was alive, and lost its lock without any fault": lambda run, client: (
         losses(run, client) and not run.earlier_faults
     ),
