@@ -65,14 +65,14 @@ class AuditColumn(Enum):
 
 
 class PublishedColumn(Enum):
-    """The columns of the first table of the published findings."""
+    """The columns of the first table of the published findings, each with the claim that it is named after."""
 
-    ONE_HOLDER = "One holder"
-    TOKENS = "Tokens increase"
-    LOSS = "Loss is reported"
-    FREE_LOCK = "Free lock is granted"
-    RELEASE = "Release is truthful"
-    WAIT = "Wait limit is kept"
+    ONE_HOLDER = "mutual-exclusion"
+    TOKENS = "fencing"
+    LOSS = "told"
+    FREE_LOCK = "available"
+    RELEASE = "answers"
+    WAIT = "timely"
 
 
 class Case(msgspec.Struct, frozen=True):
@@ -162,7 +162,7 @@ class ClaimRecord(Claim):
     audited: AuditColumn
     #: None if the published findings have no column for it.
     published: PublishedColumn | None
-    #: What users read: what is checked, and the name of a bug that violates it.
+    #: What users read: the check's one name in all output, and the name of a bug that violates it.
     title: str
     bug: str
     #: What it counts as `judged`, then remarks. `{name}` is one of its numbers, and `{name noun}` counts a noun. A

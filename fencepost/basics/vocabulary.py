@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from checker.claims import catalog
+from checker.claims.claim import AuditColumn
 
 #: By the stored name of a case's state, from worst to best as pytest counts them.
 STATES = {
@@ -22,6 +23,7 @@ STATES = {
 _SYNONYMS = {"wrong": "broken", "ok": "held", "not judged": "not exercised"}
 #: By the type of the history event that ends a call.
 OUTCOMES = {"ok": "succeeded", "fail": "refused", "info": "outcome unknown"}
+_GROUPS_OF_CHECKS = {AuditColumn.ANSWERS.value: "consistency", AuditColumn.SERVES.value: "liveness"}
 
 #: The usual fix, by the heading of the mistake in the manual.
 FIXES = {
@@ -72,8 +74,23 @@ def tally(states: Iterable[str], not_run: int = 0) -> str:
 
 
 def check(claim: str) -> str:
-    """Return what a claim checks, such as "return values are true" for `answers`."""
+    """Return the name of a check, such as "loss detection" for `told`."""
     return catalog.CATALOG[claim].title if claim in catalog.CATALOG else claim
+
+
+def checks(claims: Iterable[str]) -> str:
+    return ", ".join(map(check, claims))
+
+
+def check_with_key(claim: str) -> str:
+    """Return the name of a check, and how YAML and options spell it if that differs."""
+    return claim if check(claim) == claim.replace("-", " ") else f"{check(claim)} ({claim})"
+
+
+def column(stored: str) -> str:
+    """Return the heading for a column of chances or of an audit, given its name in JSON."""
+    counted = (claim.title for claim in catalog.CATALOG.values() if claim.chances == stored)
+    return next(counted, _GROUPS_OF_CHECKS.get(stored, stored))
 
 
 def bug(claim: str) -> str:

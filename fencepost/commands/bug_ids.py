@@ -1,4 +1,4 @@
-"""Finds a bug by the ID that a test or a suite printed, for `repro`, `explain` and `open`."""
+"""Finds a bug by the ID that a command printed, for `repro`, `explain` and `open`."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from fencepost.results import lock_test
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.lock_test import read_test
+from fencepost.runs.results import stored_bugs
 from fencepost.runs.store.last_suite import SuiteRun
 
 
@@ -34,19 +35,17 @@ class Found(NamedTuple):
 
 
 def find(bug_id: str, store: Path) -> Found:
-    """Return the bug from the newest test that has a run of it, or else from its finding. Raises UserError."""
+    """Return the bug from the newest test that has a run of it, or else from its finding or run. Raises UserError."""
     in_test = next(_in_tests(bug_id, store), None)
     if in_test is not None and in_test.folder is not None:
         return in_test
     for finding in sorted(storage.load(store / "findings"), key=lambda finding: finding.id != bug_id):
         if bug_id in (finding.id, *(signature.id for signature in finding.signatures)):
             return Found(finding.shown, store / "findings" / finding.id)
-    if in_test is None:
-        damage.expect_readable(store / "findings")
-        raise UserError(
-            f"{bug_id}: no test or suite in {store} found this bug; use --store to name the directory of runs"
-        )
-    return in_test
+    if found := in_test or next(_in_runs(bug_id, store), None):
+        return found
+    damage.expect_readable(store / "findings")
+    raise UserError(f"{bug_id}: no run, test or suite in {store} found this bug; --store names the directory of runs")
 
 
 def of_suite(suite: SuiteRun) -> list[Found]:
@@ -71,6 +70,14 @@ def report_of(bug: Found) -> Path | None:
 
 def of_failure(failure: lock_test.Failure, test: Path) -> Found:
     return Found(bug_entries.entry_of(failure, test), None if failure.folder is None else test / failure.folder)
+
+
+def _in_runs(bug_id: str, store: Path) -> Iterator[Found]:
+    """Yield the bug from each single run that has it. A run stores no IDs, so they are derived from its history."""
+    for file in sorted(store.glob("*/*/issue.md"), key=lambda file: file.parent.name, reverse=True):
+        with contextlib.suppress(UserError):
+            bugs = stored_bugs.read(RunFolder(file.parent)) if RunFolder(file.parent).results.exists() else ()
+            yield from (Found(bug.entry, bug.folder) for bug in bugs if bug.id == bug_id)
 
 
 def _in_tests(bug_id: str, store: Path) -> Iterator[Found]:

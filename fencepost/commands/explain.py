@@ -114,7 +114,7 @@ def _undecided(results: checker.Results, claim: str | None) -> Iterator[str]:
     for name, checked in results.claims.items():
         doubts = [one for one in checked.findings if one.verdict is checker.Verdict.UNKNOWN]
         if doubts and claim in (None, name):
-            yield indented(f"Undecided: {name}: {vocabulary.with_adapter_names(doubts[0].message)}")
+            yield indented(f"Undecided: {vocabulary.check(name)}: {vocabulary.with_adapter_names(doubts[0].message)}")
 
 
 def _exempted(results: checker.Results, claim: str | None) -> list[str]:
@@ -130,7 +130,8 @@ def _exemptions(results: checker.Results, claim: str | None) -> Iterator[str]:
     for (name, rule, fault), (first, *others) in alike.items():
         key = "" if first.key is None or repr(first.key) in first.message else f"key {first.key!r}, "
         more = f", and {len(others):,} more" if others else ""
-        yield f"Exempt: {name}: {first.message} ({key}{first.first_s:.1f} s to {first.last_s:.1f} s){more}"
+        where = f"{key}{first.first_s:.1f} s to {first.last_s:.1f} s"
+        yield f"Exempt: {vocabulary.check(name)}: {first.message} ({where}){more}"
         yield f"  Rule:  {explained(rule)}"
         if fault:
             yield f"  Fault: {fault}"

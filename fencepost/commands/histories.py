@@ -156,6 +156,7 @@ def check(
     ] = False,
     junit: Annotated[Path | None, typer.Option(metavar="FILE", help="Write JUnit XML.")] = None,
     quiet: QuietOption = False,
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Also print the table of chances.")] = False,
     as_json: JsonOption = False,
 ) -> None:
     """Check recorded histories.
@@ -228,7 +229,7 @@ def check(
         results, events = checking.check(request, events_wanted)
         outcome = Outcome.of(history, results, request.cut_short)
         document, code = outcome.document, outcome.code
-        lines = [] if quiet else [*verdicts.results_lines(results, request.options.coverage)]
+        lines = [] if quiet else [*verdicts.results_lines(results, request.options.coverage, verbose=verbose)]
         is_default = names is None and model is None and not recorded
         if not quiet and is_default and results.claims.keys().isdisjoint(("available", "recovery")):
             lines.append("not checked availability; select it with --claims available,errors,timely")

@@ -66,7 +66,7 @@ def new(
         typer.Option(
             "--adapter",
             metavar="ADAPTER",
-            help="The lock that a story is about. Default: the adapter under the current directory, or else lockd.",
+            help="The lock of a story or scenario. Default: the adapter under the current directory, or else lockd.",
         ),
     ] = None,
     compose: ComposeOption = None,
@@ -83,8 +83,8 @@ def new(
     """
     if kind not in KINDS:
         raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
-    if adapter is not None and kind != "story":
-        raise UserError("new: --adapter applies only to a story")
+    if adapter is not None and kind not in ("story", "scenario"):
+        raise UserError("new: --adapter applies only to a story or a scenario")
     if kind == "ci":
         print("\n".join(workflow.write(name, folder)))
         return
@@ -95,44 +95,44 @@ def new(
     if language != "python" and kind != "library":
         raise UserError("new: --language applies only to a library")
     if kind == "story":
-        _new_story(name, folder, adapter, compose or [])
+        _new_for_lock(kind, partial(starter_stories.write, name, folder), adapter, compose or [])
         return
     if name is None:
         raise UserError(f"new {kind}: a NAME is required")
+    if kind == "scenario":
+        _new_for_lock(kind, partial(starter_stories.write_scenario, name, folder), adapter, compose or [])
+        return
     writers: dict[str, Callable[[str, Path], starter_files.Skeleton]] = {
         "library": starter_files.library,
         "service": partial(starter_files.service, compose=compose or ()),
         "system": starter_files.system,
-        "scenario": starter_files.scenario,
     }
     written = writers[kind](name, folder) if language == "python" else starter_files.program(name, folder, language)
     if compose and kind != "service":  # it may be a default of fencepost.toml, and so is no error
-        print("--compose was not used: it applies only to a service or a story")
+        print("--compose was not used: it applies only to a service, a story or a scenario")
     if written.runs:
         _print_next(written, "the files work as they are; replace the example with your lock")
     else:
         _print_next(written, "put your client in the adapter")
 
 
-def _new_story(name: str | None, folder: Path, adapter: str | None, compose: list[Path]) -> None:
-    if adapter is None and (own := _only_adapter()) is not None:
-        adapter = os.path.relpath(own.path)
-        compose = compose or [Path(file) for file in own.compose]
-    if adapter is None and compose:
-        raise UserError("new story: --compose needs an adapter, and none was found here; name it with --adapter")
-    lock = None if adapter is None else adapter_scenario(adapter, LockTestSpec(), None, compose)
-    written = starter_stories.write(name, folder, lock, compose)
-    about = adapter or "lockd, because no adapter was found here (--adapter names one)"
-    _print_next(written, f"the lock is {about}; edit the steps")
-
-
-def _only_adapter() -> own_adapters.OwnAdapter | None:
-    """Return the adapter under the current directory, if there is one. Raises UserError if there are several."""
-    found = list(own_adapters.without_scenario(Path.cwd(), ()))
-    if len(found) > 1:
+def _new_for_lock(
+    kind: str, write: Callable[..., starter_files.Skeleton], adapter: str | None, compose: list[Path]
+) -> None:
+    """Write a story or a scenario for the adapter, which by default is the only one under the current directory."""
+    found = [] if adapter else list(own_adapters.without_scenario(Path.cwd(), ()))
+    if len(found) == 1:
+        adapter = os.path.relpath(found[0].path)
+        compose = compose or [Path(file) for file in found[0].compose]
+    elif found and kind == "story":
         names = textwrap.shorten(", ".join(os.path.relpath(own.path) for own in found), 200, placeholder=" ...")
         raise UserError(f"new story: found {len(found)} adapters ({names}); choose one with --adapter")
-    return found[0] if found else None
+    if adapter is None and compose and kind == "story":
+        raise UserError("new story: --compose needs an adapter, and none was found here; name it with --adapter")
+    lock = None if adapter is None else adapter_scenario(adapter, LockTestSpec(), None, compose)
+    reason = "several adapters were" if found else "no adapter was"
+    about = adapter or f"lockd, because {reason} found here (--adapter names one)"
+    _print_next(write(lock, compose), f"the lock is {about}; edit the {'steps' if kind == 'story' else 'faults'}")
 
 
 def _print_next(written: starter_files.Skeleton, advice: str) -> None:
@@ -218,6 +218,6 @@ def _print_claims(console: Console, adapter: Adapter, promises: Promises) -> Non
         if claim in OF_SEVERAL and not promises.several:
             continue  # these claims apply only to locks with several holders
         if (reason := adapters.why_inapplicable(claim, adapter, promises)) is None:
-            console.print(f"can check     {vocabulary.check(claim)} ({claim})", soft_wrap=True)
+            console.print(f"can check     {vocabulary.check_with_key(claim)}", soft_wrap=True)
         else:
-            console.print(f"cannot check  {vocabulary.check(claim)} ({claim}): {reason}", soft_wrap=True)
+            console.print(f"cannot check  {vocabulary.check_with_key(claim)}: {reason}", soft_wrap=True)

@@ -17,6 +17,7 @@ import checker
 from checker import CLAIMS, Finding, Options
 from checker.history import Event
 from cluster import places, systems
+from fencepost.basics import vocabulary
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.basics.run_folder import RunFolder
@@ -155,7 +156,7 @@ def _smallest(plan: Scenario, job: _Job, jobs: int | None, *, may_simulate: bool
     story = example and shrink_to_story.story_of(plan, example, job.store, until, job.say, jobs)
     if story:
         run = story.outcome.folder
-        rate = f"{story.finding.claim} is violated in {story.rate}{story.doubt}"
+        rate = f"a violation of {vocabulary.check(story.finding.claim)} in {story.rate}{story.doubt}"
         return _Small(story.scenario, checker.read(run.history).events, story.finding, story.size, rate, folder=run)
     if plan.test is not None:
         raise shrinking.NothingToShrinkError("no short story failed reliably in time; the original still replays")

@@ -12,6 +12,7 @@ from rich.console import Console
 from cluster import places, systems
 from cluster.plurals import counted
 from fencepost import scenario as scenarios
+from fencepost.basics import vocabulary
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.exits import UserError
 from fencepost.campaigns.fuzzing import summary
@@ -144,7 +145,9 @@ class _Reporter:
         if time.monotonic() - self._last >= PROGRESS_S:
             self.line(tally)
         if ran.finding:
-            what = ("failed", ran.failure) if ran.failure is not None else ("violation", ", ".join(ran.violated))
+            what = (
+                ("failed", ran.failure) if ran.failure is not None else ("violation", vocabulary.checks(ran.violated))
+            )
             self._notify(f"{what[0]:<12}{ran.scenario}, seed {ran.seed}: {what[1]}")
             assert ran.plan is not None
             self._kept += 1

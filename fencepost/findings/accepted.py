@@ -17,6 +17,7 @@ from pathlib import Path
 from packaging.version import InvalidVersion, Version
 
 from checker.claims import asserted
+from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings.finding import Finding
 from fencepost.results.bugs.bug import Bug
@@ -156,7 +157,7 @@ def line(signature: str) -> str:
 def narrower_ids(old: str, causes: Sequence[Signature]) -> str:
     """Return a note that the ID `old` is broad, with the IDs of the causes that it stands for."""
     spans = f"spans {len(causes)} causes" if len(causes) > 1 else "can span several causes"
-    listed = "; ".join(f"{one.id} ({one.cause})" for one in causes)
+    listed = "; ".join(f"{one.id} ({vocabulary.bug(one.claim)}: {one.when})" for one in causes)
     return f"{old} is an ID of an earlier release, and {spans}. To accept no others, replace it with: {listed}"
 
 

@@ -206,10 +206,10 @@ class Finding:
     @property
     def shown(self) -> BugEntry:
         """The entry, followed by the latest bug IDs that it does not name."""
-        entry = self.entry or BugEntry(self.signature.claim, self.headline, self.id, when=self.signature.cause)
+        entry = self.entry or BugEntry(self.signature.claim, self.headline, self.id, when=self.signature.when)
         named = " ".join([self.id, *(text for _, text in entry.more)])
         others = [one for one in self.signatures[1:] if one.id in self.latest_ids and one.id not in named]
-        rows = (f"{vocabulary.bug(one.claim)} ({one.id}): {one.cause.partition(' · ')[2]}" for one in others)
+        rows = (f"{vocabulary.bug(one.claim)} ({one.id}): {one.when}" for one in others)
         return entry.shown_with(*(("Also", vocabulary.plain(row)) for row in rows))
 
     @property

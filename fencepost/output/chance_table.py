@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.chance_counts import GUARANTEES, Chances, FaultCounts
+from fencepost.basics import vocabulary
 from fencepost.basics.terminal_escaping import indented
 from fencepost.results.fault_rows import by_row, row_label
 
@@ -18,11 +19,11 @@ class ChanceTable:
         faults = by_row(chances)
         columns = [name for name in GUARANTEES if any(name in fault.guarantees for fault in faults.values())]
         rows = [[row_label(name), *(_cell(fault, column) for column in columns)] for name, fault in faults.items()]
-        self.headings = ["chances", *columns]
+        self.headings = ["chances", *map(vocabulary.column, columns)]
         self.rows = rows if columns else []
         self.notes = ["A chance is a call across a fault whose wrong answer would have been reported."]
         if any(count.blind for fault in faults.values() for count in fault.guarantees.values()):
-            self.notes.append("Blind calls are further ones, whose wrong answer would have been exempt.")
+            self.notes.append("Exempt calls are further ones, for which the fault would have explained a wrong answer.")
 
 
 def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
@@ -35,4 +36,4 @@ def _cell(fault: FaultCounts, guarantee: str) -> str:
     if guarantee not in fault.guarantees:
         return "not checked"
     count = fault[guarantee]
-    return (f"{count.chances:,}" if count.chances else NONE) + (f" ({count.blind:,} blind)" if count.blind else "")
+    return (f"{count.chances:,}" if count.chances else NONE) + (f" ({count.blind:,} exempt)" if count.blind else "")

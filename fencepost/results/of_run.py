@@ -46,7 +46,7 @@ def caveats(results: AnyResults) -> tuple[str, ...]:
 def _first_finding(results: Results, name: str) -> str:
     claim = results.claims[name]
     messages = (finding.message for finding in claim.findings if finding.verdict is claim.verdict)
-    return f"{name}: {next(messages, claim.verdict)}"
+    return f"{vocabulary.check(name)}: {next(messages, claim.verdict)}"
 
 
 def _doubts(results: Results) -> Iterator[Gap]:
@@ -80,11 +80,11 @@ def _limits(results: Results) -> Iterator[Gap]:
         is_harm = is_safety(name) and name != release_answers.CLAIM
         for reason, count in claim.exempted.items():
             if not (named and reason.startswith("not promised: ")):
-                text = f"{name}: a known limit applied {counted(count, 'time')} ({reason})"
+                text = f"{vocabulary.check(name)}: a known limit applied {counted(count, 'time')} ({reason})"
                 yield Gap(Kind.NOTE if is_harm else Kind.DETAIL, text)
     # A test also lists its basic use, which `-k` and searches leave out. That is no check of a history.
     if idle := [name for name, one in results.claims.items() if one.verdict is Verdict.NOT_JUDGED and name in CATALOG]:
-        text = f"checks skipped, with nothing to judge: {', '.join(map(_named, idle))}"
+        text = f"checks skipped, with nothing to judge: {vocabulary.checks(idle)}"
         yield Gap(Kind.DETAIL if results.violated else Kind.NOTE, text)
 
 
@@ -94,11 +94,6 @@ def _accounts_for_exceptions(results: Results) -> bool:
         return False  # even an exception that a fault explains may be why there is no verdict
     errors = results.claims.get(unexpected_exceptions.CLAIM)
     return errors is not None and errors.verdict is not Verdict.NOT_PROMISED
-
-
-def _named(claim: str) -> str:
-    meaning = vocabulary.check(claim)
-    return claim if meaning == claim else f"{claim} ({meaning})"
 
 
 class CaveatCounts:

@@ -8,6 +8,7 @@ from rich.text import Text
 from cluster.plurals import counted
 from cluster.quantities import format_duration
 from cluster.systems import GENERIC
+from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
 from fencepost.runs.results import analysis
@@ -35,7 +36,7 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
         ("system", f"{counted(scenario.nodes, 'node')} of {system}{mutant}, place: {scenario.place}"),
         ("workload", f"{workload.kind}: {size}, {load}"),
         *([] if analysis.ends_with_its_steps(scenario) else [("time limit", format_duration(scenario.time_limit_ns))]),
-        ("checks", ", ".join(scenario.checks)),
+        ("checks", vocabulary.checks(scenario.checks)),
         *(("adjusted" if scenario.deployment else "shortened", change) for change in scenario.adjusted),
     ]
     planned = plan_lines(scenario)

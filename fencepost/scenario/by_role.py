@@ -59,7 +59,7 @@ def has_equal_nodes(scenario: Scenario) -> bool:
 def uses(scenario: Scenario) -> Counter[str]:
     """Return how many faults and scripted clients depend on each node."""
     nodes = scenario.node_names()
-    named = [name for fault in scenario.nemesis for name in names_in(fault) if name in nodes]
+    named = [name for fault in scenario.nemesis for name in node_references.targets_of(fault) if name in nodes]
     return Counter([*named, *_client_nodes(scenario).values()])
 
 
@@ -72,8 +72,8 @@ def renamed(scenario: Scenario, names: Mapping[str, str]) -> Scenario:
 
 
 def renamed_fault(fault: FaultSpec, names: Mapping[str, str]) -> FaultSpec:
-    """Return the fault with other nodes in its target and its cuts."""
-    return replace(node_references.with_targets(fault, lambda name: names.get(name, name)), options=fault.options)
+    """Return the fault with other nodes in its target, its cuts and its option `node`."""
+    return node_references.with_targets(fault, lambda name: names.get(name, name))
 
 
 def with_targets(scenario: Scenario) -> Scenario:
@@ -167,7 +167,7 @@ def _first_uses_s(scenario: Scenario, events: Sequence[Event], timeline: Timelin
     moments: list[tuple[str, float]] = []
     for spec in scenario.nemesis:
         start_s = _start_s(spec, scenario.node_names(), timeline)
-        moments += [(name, start_s) for name in names_in(spec)]
+        moments += [(name, start_s) for name in node_references.targets_of(spec)]
     homes = _client_nodes(scenario)
     for event in events if homes else ():
         if isinstance(event.process, int) and (node := homes.get(timeline.client(event.process))):

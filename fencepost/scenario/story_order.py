@@ -10,12 +10,26 @@ from checker.operations import SHARED
 from cluster.quantities import format_duration
 from fencepost.scenario import story
 from fencepost.scenario.model import Scenario
+from nemesis import kinds
 from nemesis.node_references import OF_STEP, signals_among
-from nemesis.spec import FaultSpec
+from nemesis.spec import ROLES, FaultSpec
 from nemesis.step_signals import HEALED, REPLACED, STARTED
 from workloads import script_thread_mapping
 from workloads.spec import ANSWER, LEAD, WAIT, Step
 
+_TARGETS = {
+    "one": "a random node",
+    "all": "all nodes",
+    "leader": "the leader",
+    **{name: f"a {name}" for name in ("follower", "minority", "majority", "holder", *ROLES)},
+}
+_VERBS = {
+    **dict.fromkeys((kinds.KILL, kinds.CLIENT_KILL), "kill"),
+    **dict.fromkeys((kinds.PAUSE, kinds.CLIENT_PAUSE), "pause"),
+    **dict.fromkeys((kinds.CLOCK, kinds.CLIENT_CLOCK), "shift the clock of"),
+    kinds.STOP: "stop",
+    kinds.POWER_CUT: "cut the power of",
+}
 _ACTIONS = {
     "acquire": "acquires {key}",
     "release": "releases {key}",
@@ -138,9 +152,18 @@ def action(do: str, client: int | None, key: str, node: str | None, *, shared: b
 
 
 def fault_words(spec: FaultSpec) -> str:
-    target = ", ".join(spec.target) if isinstance(spec.target, tuple) else spec.target
+    """Return a fault as a phrase, such as "kill a random node" or "shift the clock of a follower"."""
+    noun = "client" if kinds.KINDS[spec.fault].aims is kinds.TargetType.CLIENTS else "node"
+    if isinstance(spec.target, tuple):
+        target = ", ".join(spec.target)
+    else:
+        target = _TARGETS.get(spec.target or "", spec.target or "").replace("node", noun)
+    if target and spec.fault in _VERBS:
+        return f"{_VERBS[spec.fault]} {target}"
     cuts = (f"{source}→{sink}" for source, sink in spec.cuts or ())
-    return " ".join(filter(None, [spec.fault, spec.shape, target and f"of {target}", *cuts]))
+    if spec.fault == kinds.PARTITION and spec.shape in (None, "one") and not spec.cuts:
+        return f"cut off {target or 'a random node'}"
+    return " ".join(filter(None, [spec.fault, spec.shape, target and f"on {target}", *cuts]))
 
 
 def _describe(part: Step | FaultSpec) -> str:

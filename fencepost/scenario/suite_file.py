@@ -96,6 +96,13 @@ class SuiteEntry:
     #: The suite's seed, which is added to that of a scenario unless it is pinned.
     seed_offset: int = 0
 
+    @property
+    def name(self) -> str:
+        """What to call the entry before it is loaded. The `file` of a test is the whole suite's."""
+        if self.test is None:
+            return self.file.stem
+        return f"{'fuzz' if self.fuzz else 'test'}-{Path(self.test[0]).name}"
+
     def load(self) -> scenarios.Scenario:
         """Load the scenario and apply the overrides. Raises ScenarioError."""
         hosts = self.hosts if self.place in (None, "ssh") and not self.compose else None

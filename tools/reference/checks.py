@@ -11,11 +11,11 @@ from tools.reference.markdown import code, table
 
 def blocks() -> Iterator[str]:
     yield "# Checks"
-    yield "These names appear in a scenario's [`checks`](scenarios.md#checks), in `--claims` and in JSON."
+    yield "Output uses the names. The keys are for a scenario's [`checks`](scenarios.md#checks), `--claims` and JSON."
     yield table(
-        ("check", "kind", "what a pass means"),
+        ("key", "name", "kind", "what a pass means"),
         (
-            (code(name), "never fails" if name in NEVER_INVALID else one.severity, one.description)
+            (code(name), one.title, "never fails" if name in NEVER_INVALID else one.severity, one.description)
             for name, one in CATALOG.items()
         ),
     )

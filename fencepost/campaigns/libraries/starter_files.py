@@ -12,8 +12,6 @@ from pathlib import Path
 
 from fencepost.basics import command_hints
 from fencepost.basics.exits import UserError
-from fencepost.runs.store.layout import folder_name
-from fencepost.scenario import schema
 
 TEMPLATES = Path(__file__).parents[2] / "templates" / "new"
 
@@ -106,17 +104,6 @@ def system(name: str, folder: Path) -> Skeleton:
         f"{module}.yaml": _scenario(client).replace(f"{client}-calm", f"{module}-calm"),
     }
     return _write(folder, client, files)
-
-
-def scenario(name: str, folder: Path) -> Skeleton:
-    """Write a lockd scenario and the JSON Schema for editor completion. Raises UserError."""
-    name = re.sub(r"(?<=.)\.ya?ml$", "", name)
-    text = (TEMPLATES / "scenario.yaml.txt").read_text(encoding="utf-8").replace("NAME", json.dumps(name))
-    written = _write(folder, name, {f"{folder_name(name)}.yaml": text})
-    (folder / schema.FILE).write_text(json.dumps(schema.schema(), indent=1), encoding="utf-8")
-    file = str(written.files[0])
-    files = (*written.files, folder / schema.FILE)
-    return Skeleton(files, (command_hints.command(["validate", file]), command_hints.command(["run", file])))
 
 
 def _module(name: str) -> str:

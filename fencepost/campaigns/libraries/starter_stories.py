@@ -1,11 +1,12 @@
-"""Writes the commented stories of `fencepost new story`, fitted to an adapter and its servers."""
+"""Writes the files of `fencepost new story` and `new scenario`, fitted to an adapter and its servers."""
 
 from __future__ import annotations
 
+import json
 import math
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import jinja2
@@ -19,7 +20,7 @@ from fencepost.basics import command_hints
 from fencepost.basics.exits import UserError
 from fencepost.campaigns.libraries.starter_files import TEMPLATES, Skeleton, write_new
 from fencepost.runs.store.layout import folder_name
-from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.scenario import Scenario, adapters, fault_plan, schema
 from fencepost.scenario.lock_test import default_lease_ms
 from nemesis import roles
 
@@ -29,6 +30,7 @@ STORIES = ("kill-leader", "deposed-leader", "restart-all", "crash-under-load", "
 CLUSTER_NODES_MIN = 3
 #: Longer than a failover or a restart.
 LONG_S = 60
+_SUFFIX = re.compile(r"(?<=.)\.ya?ml$")
 
 
 def write(name: str | None, folder: Path, lock: Scenario | None, compose: Sequence[Path] = ()) -> Skeleton:
@@ -37,24 +39,42 @@ def write(name: str | None, folder: Path, lock: Scenario | None, compose: Sequen
     `compose` has the Compose files that the adapter does not name itself.
     """
     unfit = {} if lock is None else _unfit(lock)
-    fitting = [story for story in STORIES if story not in unfit]
-    stem = None if name is None else folder_name(re.sub(r"(?<=.)\.ya?ml$", "", name))
+    fitting = _fitting(lock)
+    stem = None if name is None else folder_name(_SUFFIX.sub("", name))
     if stem is None:
         chosen = {story: story for story in fitting}
     elif stem in unfit:
         raise UserError(f"new story: {stem} needs {unfit[stem]}; for this lock, choose from {', '.join(fitting)}")
     else:
         chosen = {stem: stem if stem in STORIES else fitting[0]}
+    return _write({file: f"story-{story}" for file, story in chosen.items()}, folder, lock, compose)
+
+
+def write_scenario(name: str, folder: Path, lock: Scenario | None, compose: Sequence[Path] = ()) -> Skeleton:
+    """Write a scenario with a random load and timed faults. The arguments are those of `write`."""
+    name = _SUFFIX.sub("", name)
+    promises = (lock and adapters.promises(lock)) or Promises()
+    lease_s = max(2, math.ceil(promises.min_lease_s or 0))
+    written = _write({folder_name(name): "scenario"}, folder, lock, compose, name=json.dumps(name), lease_s=lease_s)
+    (folder / schema.FILE).write_text(json.dumps(schema.schema(), indent=1), encoding="utf-8")
+    return written
+
+
+def _write(
+    chosen: Mapping[str, str], folder: Path, lock: Scenario | None, compose: Sequence[Path], **values: object
+) -> Skeleton:
+    """Write the `chosen` template for each file's stem."""
     templates = jinja2.Environment(
         loader=jinja2.FileSystemLoader(TEMPLATES), undefined=jinja2.StrictUndefined, trim_blocks=True
     )
-    values = _values(lock) | {"library": lock and _library_fields(lock, folder, compose)}
-    texts = {
-        f"{file}.yaml": templates.get_template(f"story-{story}.yaml.txt").render(values)
-        for file, story in chosen.items()
-    }
+    values |= _values(lock) | {"library": lock and _library_fields(lock, folder, compose), "fitting": _fitting(lock)}
+    texts = {f"{stem}.yaml": templates.get_template(f"{name}.yaml.txt").render(values) for stem, name in chosen.items()}
     files = write_new(folder, texts)
     return Skeleton(files, tuple(command_hints.command([verb, str(files[0])]) for verb in ("validate", "run")))
+
+
+def _fitting(lock: Scenario | None) -> list[str]:
+    return [story for story in STORIES if lock is None or story not in _unfit(lock)]
 
 
 def _unfit(lock: Scenario) -> dict[str, str]:

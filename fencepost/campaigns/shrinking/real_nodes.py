@@ -19,6 +19,7 @@ from rich.console import Console
 import checker
 from cluster.plurals import counted
 from fencepost import scenario as scenarios
+from fencepost.basics import vocabulary
 from fencepost.campaigns.fuzzing.simulated.simulated_run import SimulatedRun
 from fencepost.campaigns.shrinking.shrink import (
     Attempt,
@@ -177,4 +178,4 @@ def _why_nothing(scenario: Scenario, runs: Sequence[SimulatedRun], claim: str | 
 def _describe_rate(runs: Sequence[SimulatedRun], claim: str) -> str:
     failed = sum(claim in run.violated for run in runs)
     least = f": a rate of at least {rate_at_least(failed, len(runs)):.0%}, with {CONFIDENCE:.0%} confidence"
-    return f"{claim} is violated in {failed} of {len(runs)} runs" + (least if failed else "")
+    return f"a violation of {vocabulary.check(claim)} in {failed} of {len(runs)} runs" + (least if failed else "")

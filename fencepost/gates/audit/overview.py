@@ -12,6 +12,7 @@ from fencepost.gates.audit.fault_table import COLUMNS, SERVES, Cell, FaultTable,
 from fencepost.output.summary import CHANCES, Table
 from fencepost.results.fault_rows import CLOCKS, FAILOVERS, FULL_CRASHES, NO_FAULT, POWER, ROWS, row_label
 from fencepost.results.lock_test import State
+from nemesis.kinds import POWER_CUT
 
 #: Random runs differ in their numbers of faults. A smaller share of the baseline's number is less testing.
 SHARE_MIN = 0.5
@@ -34,7 +35,8 @@ class Overview:
     previous: FaultTable | None = None
 
     def worded(self) -> Table:
-        headings = ["fault", "times", *self._columns, *([] if self.previous is None else ["baseline"])]
+        baseline = [] if self.previous is None else ["baseline"]
+        headings = ["fault", "times", *map(vocabulary.column, self._columns), *baseline]
         rows = [list(self._words(name)) for name in ROWS if self._is_shown(name)]
         cells = " ".join(cell for row in rows for cell in row[1:])
         notes = [note for mark, note in _NOTES.items() if mark in cells]
@@ -50,7 +52,7 @@ class Overview:
                 yield f"{name}: {now.times:,} instead of {before.times:,}"
         for column in _checked(self.previous):
             if column not in _checked(self.table):
-                yield f"'{column}' was not checked"
+                yield f"'{vocabulary.column(column)}' was not checked"
 
     @property
     def _columns(self) -> list[str]:
@@ -64,7 +66,9 @@ class Overview:
 
     def _words(self, name: str) -> Iterator[str]:
         row, times = self.table.rows[name], self.table.times(name)
-        yield row_label(name)
+        # `disk-lose-unsynced` shares this row, but does not stand in for the fault `power-cut`.
+        is_weaker = name == POWER and row.kinds and POWER_CUT not in row.kinds
+        yield "unsynced writes" if is_weaker else row_label(name)
         if not (times or row.cells):
             yield from ("not run", *[""] * len(self._columns))
         else:

@@ -66,7 +66,7 @@ class Audit:
         return replace(
             summary,
             facts=[("Tested", "; ".join(self.ran) or "nothing")],
-            bugs=[_with_replay(bug, command(self._replay(bug.folder))) for bug in self._bugs()],
+            bugs=[bug.with_id(command(self._replay(bug.folder))) for bug in self._bugs()],
             tables=[Overview(self.assessment.table or FaultTable(), self.baseline_table).worded(), self._comparison()],
             rows=rows,
             footer=[("Report", str(out / PAGE))],

@@ -9,6 +9,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from checker.claims.claim import PublishedColumn
+from fencepost.basics import vocabulary
 from fencepost.gates.findings_page import guarantees
 from fencepost.gates.findings_page.facts import Entry, Facts, Kind, violated
 from fencepost.gates.findings_page.run_summaries import LockTestSummary, RunCounts
@@ -122,7 +123,8 @@ def _guarantees(rows: Sequence[guarantees.Row], numbers: Mapping[str, int]) -> s
         cells = (cell(row, column) for column in guarantees.COLUMNS)
         adapter = f"`{row.adapter}`" if row.adapter else ""
         lines.append([f"{row.name} {row.release[1]}", row.backend, adapter, count, *cells])
-    return _table(("Library", "Server", "Adapter", "Cases", *guarantees.COLUMNS), lines)
+    checks = (vocabulary.capitalized(vocabulary.check(column)) for column in guarantees.COLUMNS)
+    return _table(("Library", "Server", "Adapter", "Cases", *checks), lines)
 
 
 def _numbers(names: Iterable[str], numbers: Mapping[str, int]) -> str:

@@ -13,6 +13,7 @@ import checker
 from checker import minimal_counterexample
 from checker.check import COLUMN_CLAIMS, COLUMNS_BYTES_MIN
 from checker.history import Event
+from fencepost.basics import vocabulary
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
@@ -143,7 +144,7 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
 def _beside_the_model(stored: checker.Results | None, results: checker.Results) -> Iterator[str]:
     """Yield a warning if a search against a model has another verdict than the run, which has its own claims."""
     if stored is not None and stored.verdict is not results.verdict:
-        violated = f" (violated: {', '.join(stored.violated)})" if stored.violated else ""
+        violated = f" (violated: {vocabulary.checks(stored.violated)})" if stored.violated else ""
         yield f"the run's stored verdict is {stored.verdict}{violated}; for the run's own checks, omit --model"
 
 

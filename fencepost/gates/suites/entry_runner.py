@@ -21,6 +21,7 @@ from checker.chance_counts import ANY, NO_FAULT
 from checker.faults.exemptions import STARVATION
 from checker.severity import is_safety
 from checker.verdict import NEUTRAL, Verdict
+from fencepost.basics import vocabulary
 from fencepost.basics.exits import UserError
 from fencepost.gates.suites.summary import Summary as Summary
 from fencepost.results.bugs import fair_replay
@@ -97,7 +98,7 @@ def run_entry(
     file, began = one.file, time.monotonic()
 
     def ended(status: Status, message: str) -> Entry:
-        return Entry(file, file.stem, status, message, seconds=time.monotonic() - began)
+        return Entry(file, one.name, status, message, seconds=time.monotonic() - began)
 
     try:
         outcome = run_one(one)
@@ -178,7 +179,7 @@ def describe(outcome: Outcome) -> str:
         return outcome.failure
     if results is None:
         return f"interrupted by {outcome.interrupted} before anything was checked"
-    found = f"violated: {', '.join(results.violated)}" if results.violated else "nothing was violated"
+    found = f"violated: {vocabulary.checks(results.violated)}" if results.violated else "nothing was violated"
     if outcome.interrupted is not None:
         found = f"interrupted by {outcome.interrupted}, and until then {found}"
         if outcome.cut_short:
@@ -187,7 +188,7 @@ def describe(outcome: Outcome) -> str:
         return "; ".join(results.below_floor)
     expected = outcome.scenario.expect.invalid
     if expected:
-        return found if outcome.expected else f"expected a violation of {', '.join(expected)}, but {found}"
+        return found if outcome.expected else f"expected a violation of {vocabulary.checks(expected)}, but {found}"
     if results.nothing_judged:
         return "nothing was checked"
     first = [

@@ -24,6 +24,7 @@ from rich.console import Console
 
 from checker.faults.known_limits import LIMITS
 from fencepost import scenario as scenarios
+from fencepost.basics import vocabulary
 from fencepost.basics.exits import Exit, UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns import replays, run_or_test
@@ -353,7 +354,7 @@ class FindingReplays:
 
     def _doubt(self, entry: Entry, claim: str) -> None:
         """Report a symptom that was seen once. If it could fail the suite, that is left without a verdict."""
-        message = f"violated {claim} in one run, which a slow machine may explain: {entry.folder}"
+        message = f"violated {vocabulary.check(claim)} in one run, which a slow machine may explain: {entry.folder}"
         if self.only_safety:
             self.console.print(tables.row("warning", f"the {entry.variant} {message}"), soft_wrap=True)
         else:

@@ -24,6 +24,7 @@ from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.store import last_suite
+from fencepost.scenario import suite_file
 
 logger = logging.getLogger(__name__)
 
@@ -71,6 +72,8 @@ def _run(group: str, entry: Entry, leads: Sequence[Lead]) -> Result:
     if leads and entry_tests.is_test(entry):  # a test is listed once for each of its bugs
         name += f": {leads[0].finding.signature.claim} {leads[0].finding.signature.id}"
     file = entry.file.parent.name if entry.file.stem == "repro" else entry.file.stem
+    if entry_tests.is_test(entry) and suite_file.is_suite(entry.file):
+        file = entry.name
     return replace(run, test_id=(f"{group}.{_word(file)}", name))
 
 

@@ -152,7 +152,7 @@ def _described(problem: Exception) -> str:
 
 
 def _without_run(job: Job, status: Status, message: str) -> Entry:
-    return Entry(job.entry.file, job.entry.file.stem, status, message)
+    return Entry(job.entry.file, job.entry.name, status, message)
 
 
 def _work(job: Job, store: Path, file_bugs: FileBugs | None, scenario: Scenario, link: Link) -> Entry:

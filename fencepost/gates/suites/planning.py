@@ -338,7 +338,7 @@ def _outline(one: SuiteEntry) -> _Outline:
     try:
         scenario = one.load()
     except ScenarioError:
-        return _Outline(one.file.stem, 0.0)
+        return _Outline(one.name, 0.0)
     usual_s = (scenario.time_limit_ns if one.fuzz else scenario.usual_ns) / 1e9
     is_test = scenario.test is not None and not one.fuzz
     is_continuous = one.fuzz and seeded_runs.is_searched_whole(scenario)

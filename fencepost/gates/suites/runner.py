@@ -106,7 +106,7 @@ def _not_run(plan: Plan, *, interrupted: bool) -> Iterator[Entry]:
         late = f"the time budget ran out before this scenario ran; it needs at least {needs_s:.0f} s"
         why = "the suite was interrupted before this scenario ran" if interrupted else late
         variant = ", ".join(filter(None, (plan.variant(place), None if one.seed is None else f"seed {one.seed}")))
-        yield Entry(one.file, one.file.stem, Status.NOT_RUN, why, variant=variant)
+        yield Entry(one.file, one.name, Status.NOT_RUN, why, variant=variant)
 
 
 def _run_aloud(
@@ -132,7 +132,7 @@ def _run_sequentially(
         if job.number > 1 and plan.left:
             minutes = round(spent_s() / (job.number - 1) * len(plan.left) / 60)
             rest = f", about {counted(max(minutes, 1), 'minute')} to go"
-        console.print(tables.row(f"{job.number} of {max(plan.size, job.number)}", job.entry.file.stem + rest))
+        console.print(tables.row(f"{job.number} of {max(plan.size, job.number)}", job.entry.name + rest))
         with time_needed.reported_to(partial(budget.forecast, job)):
             entry, interrupted = run_entry(job.entry, run_one)
         try:

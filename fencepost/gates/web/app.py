@@ -23,6 +23,7 @@ from starlette.routing import Route
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from checker.grouping import grouped
+from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import quoted
 from fencepost.findings import accepted
@@ -69,6 +70,7 @@ class Pages:
         self._token = token
         self._environment = report.templates().overlay(bytecode_cache=None, finalize=None)
         self._environment.filters["when"] = _when
+        self._environment.filters["check"] = vocabulary.check
 
     def routes(self) -> list[Route]:
         pages = {

@@ -19,7 +19,7 @@ from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import COVERAGE, ClaimResult, Results, Verdict
 from fencepost.basics.exits import Exit
 from fencepost.basics.terminal_escaping import escape_controls, indented
-from fencepost.basics.vocabulary import VERDICTS
+from fencepost.basics.vocabulary import VERDICTS, check_with_key
 from fencepost.output.chance_table import ChanceTable, aligned
 from fencepost.results import no_chance
 
@@ -46,13 +46,13 @@ def width() -> int:
     return shutil.get_terminal_size().columns if sys.stdout.isatty() else LOG_WIDTH
 
 
-def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str]:
+def results_lines(results: Results, minimums: Mapping[str, int], *, verbose: bool = False) -> Iterator[str]:
     """Yield what `fencepost check` prints above its verdict."""
     yield from check_lines(results, minimums)
     yield from (row("exempt", indented(line)) for line in judged_summary.exempt_outage(results.claims))
     yield from (typer.style("warning     ", fg="yellow") + indented(warning) for warning in results.warnings)
     if not results.violated:
-        if (table := ChanceTable(results.chances)).rows:
+        if verbose and (table := ChanceTable(results.chances)).rows:
             yield from ("", *map(str.rstrip, aligned([table.headings, *table.rows])), *table.notes, "")
         missed = results.claims[COVERAGE].findings if results.coverage_short else ()
         for text in (*no_chance.phrases(results.chances), *(finding.message for finding in missed)):
@@ -74,12 +74,12 @@ def check_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str]:
 
 def _table(results: Results, names: Sequence[str]) -> Iterator[str]:
     claims = {name: results.claims[name] for name in names}
-    first = max(map(len, ("check", *claims)))
+    first = max(map(len, ("check", *map(check_with_key, claims))))
     second = max(map(len, ("verdict", *(VERDICTS[result.verdict].name for result in claims.values()))))
     yield dim(f"{'check':<{first}}{GAP}{'verdict':<{second}}{GAP}checked, or found")
     room = max(width() - first - second - 2 * len(GAP), 20)
     for name, result in claims.items():
-        begin = f"{name:<{first}}{GAP}{_verdict(result.verdict, second)}{GAP}"
+        begin = f"{check_with_key(name):<{first}}{GAP}{_verdict(result.verdict, second)}{GAP}"
         for line in [*_findings(results, name, room), *_exemptions(result, room)] or [""]:
             yield f"{begin}{line}".rstrip()
             begin = " " * (first + second + 2 * len(GAP))

@@ -24,6 +24,7 @@ from checker.operations import Operation
 from checker.options import Options
 from checker.verdict import CitedOperation, Finding, Results, name_fault
 from cluster.wire.log import Record
+from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.basics.vocabulary import CLAIMS, VERDICTS
@@ -218,6 +219,7 @@ def _claims(results: Results, by_index: Mapping[int, Operation]) -> list[dict[st
     return [
         {
             "name": name,
+            "title": vocabulary.check(name),
             "says": CLAIMS.get(name, ""),
             "severity": severity.severity_of(name) if name in violated else None,
             "verdict": VERDICTS[claim.verdict],

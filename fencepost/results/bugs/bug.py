@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +48,10 @@ class Bug:
     def id(self) -> str:
         """The ID that was printed for it, which for an earlier release's test may be a former one."""
         return self.entry.id or self.signature.id
+
+    def with_id(self, replay: str = "") -> Bug:
+        """Return the bug with its ID in its entry, for a summary whose `replay` command names a file instead."""
+        return replace(self, entry=self.entry.shown_with(("ID", self.id), replay=replay))
 
     @property
     def claim(self) -> str:

@@ -17,6 +17,7 @@ from checker.claims.catalog import CATALOG
 from checker.history import Event
 from checker.operations import LOST, Operation, is_answered
 from checker.timeline import Timeline
+from fencepost.basics import vocabulary
 from fencepost.results.entries import explanation
 from nemesis.kinds import MESSAGE_FAULTS
 
@@ -48,7 +49,7 @@ def missing(claim: str, across: Sequence[str], chances: Chances, story: Path | N
         return ""
     where = {NO_FAULT: "", ANY: " across a fault"}.get(kinds[0], f" across the {kinds[0]}")
     remedy = ": no rival was answered while the lock had to be held; lengthen the lease"
-    return f"'{guarantee}' had no chance{where}" + remedy * (guarantee == ONE_HOLDER)
+    return f"{vocabulary.column(guarantee)} was not tested{where}" + remedy * (guarantee == ONE_HOLDER)
 
 
 def _guarantee(claim: str) -> str:

@@ -92,6 +92,14 @@ class Signature:
         kind = "" if self.kind in TEST_KINDS else self.kind
         return " · ".join(filter(None, (self.claim, kind, at, self.situation, faults)))
 
+    @property
+    def when(self) -> str:
+        """The circumstances for a reader, such as "during a fault (partition)"."""
+        at = " in ".join(filter(None, (self.request, self.call)))
+        faults = ", ".join(fault for fault in self.faults if fault not in self.situation)
+        situation = f"{self.situation} ({faults})" if self.situation and faults else self.situation or faults
+        return ", at ".join(filter(None, (situation or NO_FAULT, at)))
+
     def describe(self) -> str:
         return f"{self.cause} · {f'{self.library} on {self.system}' if self.library else self.system}"
 

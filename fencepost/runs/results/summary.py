@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from rich.text import Text
 
@@ -18,6 +19,7 @@ from fencepost.output.console import verdicts
 from fencepost.output.summary import Summary
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import Row
+from fencepost.results.gap import Kind
 from fencepost.runs.provenance import code_copy
 from fencepost.runs.results import analysis, stored_bugs
 from fencepost.runs.results.outcome import Outcome
@@ -31,13 +33,16 @@ def of(outcome: Outcome, *, verbose: bool = False) -> Summary:
         text += (
             Text.from_ansi(line).plain for line in verdicts.check_lines(outcome.results, outcome.scenario.coverage)
         )
+    result = outcome.result
+    if outcome.enough is not None and outcome.exit is Exit.VIOLATED:  # it was stopped before it could meet its minimums
+        result = replace(result, gaps=[gap for gap in result.gaps if gap.kind is not Kind.TOO_LITTLE])
     return Summary(
-        outcome.result,
+        result,
         _news(outcome),
         outcome.extent,
         facts=list(_tested(outcome)),
         text=text,
-        bugs=bugs,
+        bugs=[bug.with_id() for bug in bugs],
         rows=[*_checks(outcome, bugs), *_ending(outcome)],
         footer=list(_footer(outcome, verbose)),
     )
@@ -78,17 +83,20 @@ def _checks(outcome: Outcome, bugs: Sequence[Bug]) -> Iterator[Row]:
     if outcome.results is not None and outcome.exit is Exit.VALID:
         passed = (name for name, claim in outcome.results.claims.items() if claim.verdict is Verdict.VALID)
         can_fail = (name for name in passed if name not in (COVERAGE, believed_overlaps.CLAIM))
-        yield "Passed", ", ".join(map(vocabulary.check, can_fail))
+        yield "Passed", vocabulary.checks(can_fail)
         unpromised = (name for name, claim in outcome.results.claims.items() if claim.verdict is Verdict.NOT_PROMISED)
-        yield "Not promised", ", ".join(map(vocabulary.check, unpromised))
+        yield "Not promised", vocabulary.checks(unpromised)
 
 
 def _ending(outcome: Outcome) -> Iterator[Row]:
     expect = outcome.scenario.expect
     if expect.invalid:
-        yield "Expected", f"a violation of {', '.join(expect.invalid)}: {'met' if outcome.expected else 'NOT met'}"
+        yield (
+            "Expected",
+            f"a violation of {vocabulary.checks(expect.invalid)}: {'met' if outcome.expected else 'NOT met'}",
+        )
     if expect.excused and outcome.expected:
-        yield "Expected", f"{', '.join(expect.excused)} may be unknown, as a fault breaks an assumption: met"
+        yield "Expected", f"{vocabulary.checks(expect.excused)} may be unknown, as a fault breaks an assumption: met"
     if outcome.enough is not None and not outcome.steps:  # a story's steps show where it stopped
         yield "Stopped", f"at the first violation: {outcome.enough}"
     if (files := code_copy.left_out(outcome.folder, "others")) is not None:

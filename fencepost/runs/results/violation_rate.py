@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from cluster.plurals import counted
+from fencepost.basics import vocabulary
 from fencepost.basics.exits import Exit
 from fencepost.runs.results.outcome import Outcome
 
@@ -35,7 +36,7 @@ class Repetition:
             return "no run took place"
         share = self.violated / len(self.outcomes)
         rate = f"{self.violated} of {counted(len(self.outcomes), 'run')} failed a check ({share:.0%})"
-        claims = ", ".join(f"{claim} {count}" for claim, count in self.claims.most_common())
+        claims = ", ".join(f"{vocabulary.check(claim)} {count}" for claim, count in self.claims.most_common())
         failed = sum(outcome.exit is Exit.HARNESS for outcome in self.outcomes)
         summary = rate + (f": {claims}" if claims else "") + (f"; Fencepost failed in {failed}" if failed else "")
         return summary + (f"; no further run could start: {self.stopped}" if self.stopped else "")

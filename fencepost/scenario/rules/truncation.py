@@ -111,4 +111,4 @@ def _faults_past_limit(scenario: Scenario) -> Iterator[int]:
 
 
 def _describe(fault: FaultSpec) -> str:
-    return fault_words(replace(fault, cuts=None))
+    return f"'{fault.fault if fault.cuts else fault_words(fault)}'"

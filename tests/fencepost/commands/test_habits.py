@@ -34,7 +34,7 @@ def test_a_file_is_validated_with_its_faults(folder: Path) -> None:
     result = fencepost("validate", "s.yaml", "suite.yaml", cwd=folder)
     assert (result.returncode, result.stdout.splitlines()) == (
         0,
-        ["s.yaml: good", "  fault     f1 kill of one, 0.5 s to 1.5 s", "suite.yaml: good", "  scenario  x"],
+        ["s.yaml: good", "  fault     f1 kill a random node, 0.5 s to 1.5 s", "suite.yaml: good", "  scenario  x"],
     )
     result = fencepost("validate", "s.yaml", "bad.yaml", "--json", cwd=folder)
     good, bad = json.loads(result.stdout)["files"]
@@ -48,6 +48,20 @@ def test_a_new_scenario_is_good_and_names_its_schema(tmp_path: Path) -> None:
     jsonschema.validate(
         yaml.safe_load((tmp_path / "first-try.yaml").read_text()), json.loads((tmp_path / named).read_text())
     )
+
+
+@pytest.mark.parametrize("adapter", [None, "etcd-lock", "filelock"])
+def test_a_new_scenario_fits_the_adapter_beside_it_or_the_named_one(tmp_path: Path, adapter: str | None) -> None:
+    fencepost("new", "library", "beside", cwd=tmp_path)
+    fencepost("new", "scenario", "s", *(["--adapter", adapter] if adapter else []), cwd=tmp_path)
+    assert yaml.safe_load((tmp_path / "s.yaml").read_text())["library"] == (adapter or "beside")
+    assert fencepost("validate", "s.yaml", cwd=tmp_path).returncode == 0
+
+
+def test_the_bug_of_a_single_run_is_explained_by_the_id_that_it_printed(tmp_path: Path) -> None:
+    printed = fencepost("run", "split-brain", "--place", "sim", cwd=tmp_path).stdout
+    bug_id = printed.partition(" ID: ")[2].split()[0]
+    assert [fencepost("explain", name, cwd=tmp_path).returncode for name in (bug_id, "f0000000")] == [1, 254]
 
 
 def test_the_schema_knows_all_that_shipped_scenarios_say() -> None:

@@ -20,9 +20,9 @@ LOCKS = {"etcd": "etcd-lock", "zookeeper": "recipe_lock:RecipeLock"}
 @pytest.mark.parametrize("system", [pytest.param(name, marks=needs(missing(systems.create(name)))) for name in LOCKS])
 def test_a_correct_lock_passes_the_starter_scenario(system, seed, tmp_path):
     shutil.copy(ROOT / "bench/releases/zookeeper/recipe_lock.py", tmp_path)
-    fencepost("new", "scenario", "starter", cwd=tmp_path)
+    fencepost("new", "scenario", "starter", "--adapter", LOCKS[system], cwd=tmp_path)
     with (tmp_path / "starter.yaml").open("a") as starter:
-        starter.write(f"library: {LOCKS[system]}\nplace: local\nseed: {seed}\n")
+        starter.write(f"nodes: 3\nplace: local\nseed: {seed}\n")
     ran = fencepost("run", "starter.yaml", cwd=tmp_path)
     assert ran.returncode == 0, ran.stdout + ran.stderr
     chances = json.loads((tmp_path / "store/latest/results.json").read_text())["chances"]

@@ -43,9 +43,7 @@ def project(folder, lock):
     for file in Path(__file__).parent.glob("small_*.py"):
         shutil.copy(file, folder)
     (folder / "bug").write_text(lock)
-    fencepost("new", "scenario", "starter", "--folder", str(folder))
-    with (folder / "starter.yaml").open("a") as starter:
-        starter.write("library: small_lock\n")
+    fencepost("new", "scenario", "starter", cwd=folder)
     (folder / "test_small.py").write_text("def test_lock(fencepost_lock):\n    fencepost_lock('small_lock.py')\n")
     return folder
 

@@ -135,7 +135,7 @@ def test_an_entry_overrides_the_test_of_the_same_release(version, state, cell):
     names = ("sherlock-expire-none", "sherlock-expire-none-control")
     seen = dict.fromkeys(names, RunCounts({"sherlock": "0.4.1"}, "redis 7.0.15", runs=1, as_expected=1))
     test = run_summaries.LockTestSummary({"sherlock": version}, "redis 7.0.15", 9, {"mutual-exclusion": state})
-    assert table(page.page(known(), seen, {"sherlock": test}), "Libraries by guarantee")[0]["One holder"] == cell
+    assert table(page.page(known(), seen, {"sherlock": test}), "Libraries by guarantee")[0]["Mutual exclusion"] == cell
 
 
 @pytest.mark.parametrize(("affected", "fixed_by"), [("0.4.0", "0.4.1"), ("0.3.2", "0.4.1 or earlier")])

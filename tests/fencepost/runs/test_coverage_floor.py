@@ -184,8 +184,8 @@ def test_caveats_name_warnings_exemptions_and_unexercised_claims():
     claims = {"permits": {"verdict": "valid", "exempted": {"server restart": 2}}, "told": {"verdict": "not judged"}}
     assert caveats({"claims": claims, "warnings": [SKIPPED]}) == (
         SKIPPED,
-        "permits: a known limit applied 2 times (server restart)",
-        "checks skipped, with nothing to judge: told (a lost lock is noticed)",
+        "semaphore limit: a known limit applied 2 times (server restart)",
+        "checks skipped, with nothing to judge: loss detection",
     )
 
 

@@ -388,7 +388,7 @@ def test_a_run_in_less_time_is_the_beginning_of_the_whole_and_says_what_it_lacks
     whole = load(written(tmp_path, f"{LEAST}{faults}coverage: {{kills: 1, pauses: 1}}\n"))
     short = override(whole, time_limit_ns=10 * S)
     assert short.nemesis == whole.nemesis[:1]
-    assert short.adjusted == ("without pause of one", "coverage of kills 1, pauses 0")
+    assert short.adjusted == ("without 'pause a random node'", "coverage of kills 1, pauses 0")
     assert override(whole, time_limit_ns=whole.time_limit_ns).adjusted == ()
 
 

@@ -62,7 +62,7 @@ def test_every_trial_is_a_run_in_the_store(tmp_path: Path) -> None:
     """The simulation, as any other place."""
     said: list[str] = []
     shrinker = shrunk(tmp_path, "release-ignores-token", said)
-    assert said[0].startswith("linearizable is violated in 5 of 5 runs: a rate of at least 55%")
+    assert said[0].startswith("a violation of linearizability in 5 of 5 runs: a rate of at least 55%")
     assert shrinker.best is not None
     assert small(shrinker.best)
     assert shrinker.best.scenario.expect.invalid == ("linearizable",)
@@ -150,7 +150,7 @@ def test_a_failure_of_real_nodes_gets_small(tmp_path: Path) -> None:
     options = ("--place", "local", "--for", "4m", "--out", "small.yaml")
     code, told, _ = finish(start("shrink", "s.yaml", *options, cwd=tmp_path), seconds=900)
     assert code == 0, told
-    assert "rate        linearizable is violated in " in told
+    assert "rate        a violation of linearizability in " in told
     small = scenarios.load(tmp_path / "small.yaml")
     assert (small.place, len(small.workload.steps or ()) < 20) == ("local", True)
     assert finish(start("repro", "small.yaml", "--times", "3", cwd=tmp_path))[0] == 1

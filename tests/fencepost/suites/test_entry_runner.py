@@ -70,7 +70,7 @@ def test_a_violation_that_is_gone_in_a_newer_release_is_good_news() -> None:
     assert not list(sanity_checks.problems([gone]))
     broken, _ = suite.run_entry(newer, lambda _: VIOLATED)
     assert broken.status is Status.VIOLATION
-    assert broken.message.startswith("with sherlock==0.5.0: violated: fencing")
+    assert broken.message.startswith("with sherlock==0.5.0: violated: monotonic tokens")
     nothing, _ = suite.run_entry(newer, lambda _: replace(UNMET, results=results(Verdict.UNKNOWN)))
     assert nothing.status is not Status.PASSED
 
@@ -242,7 +242,7 @@ def test_a_missing_file_does_not_keep_the_others_from_running(tmp_path: Path) ->
 
 def test_a_repetition_counts_violations_and_claims() -> None:
     repetition = Repetition(5, (VALID, VIOLATED, VIOLATED, HARNESS))
-    assert repetition.describe() == "2 of 4 runs failed a check (50%): fencing 2; Fencepost failed in 1"
+    assert repetition.describe() == "2 of 4 runs failed a check (50%): monotonic tokens 2; Fencepost failed in 1"
     document = repetition.to_dict()
     assert (document["times"], document["runs"], document["violated"]) == (5, 4, 2)
     assert document["claims"] == {"fencing": 2}
