@@ -22,15 +22,6 @@ from pathlib import Path
 
 import bench
 
-HEAD = """# Benchmarks
-
-In a clone, `.venv/bin/python -m bench --page bench/README.md` updates this page; name benchmarks after `bench` to
-update only their sections. Compare figures only within a section: they depend on the machine's load.
-
-Each figure names the version of Fencepost that it was measured on, usually in a build before that version's release.
-Later versions may differ. The rates of `fencepost test` on unseen bugs are in [Figures](../docs/figures.md).
-"""
-
 
 def _benchmarks() -> dict[str, Callable[[], None]]:
     found = {}
@@ -80,12 +71,13 @@ def main() -> None:
         for name in names:
             benchmarks[name]()
         return
-    old = chosen.page.read_text(encoding="utf-8") if chosen.page.exists() else ""
-    sections = {text.split("\n", 1)[0]: f"## {text}" for text in re.split(r"(?m)^## ", old)[1:]}
+    old = chosen.page.read_text(encoding="utf-8") if chosen.page.exists() else "# Benchmarks"
+    head, *texts = re.split(r"(?m)^## ", old)
+    sections = {text.split("\n", 1)[0]: f"## {text}" for text in texts}
     for name in names:
         sections[name] = _section(name, benchmarks[name]).rstrip() + "\n"
-        kept = [sections[name].rstrip() + "\n" for name in sorted(sections)]
-        chosen.page.write_text("\n".join([HEAD, *kept]), encoding="utf-8")
+        kept = [section.rstrip() + "\n" for section in sections.values()]
+        chosen.page.write_text("\n".join([head.rstrip() + "\n", *kept]), encoding="utf-8")
 
 
 if __name__ == "__main__":

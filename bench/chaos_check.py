@@ -1,5 +1,5 @@
-"""How the full check grows with a run under steady load and a fault every 2.5 s. `ratio` compares the CPU time for four
-times the calls and faults with that of the short run: 4 is linear, and 16 quadratic.
+"""CPU time of all checks on a generated history with steady load and a fault every 2.5 s. `ratio` compares a history
+with one that is four times as long: 4 is linear, and 16 quadratic.
 
 python -m bench.chaos_check
 """

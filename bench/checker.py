@@ -1,4 +1,5 @@
-"""CPU time and memory to read, decide and explain histories, each in its own process on one core.
+"""CPU time and memory to check the safety of a generated history with fencing tokens, on one core. The total is `read`
+plus `decide` plus `others`. It leaves out the start of the command, and the history has no faults.
 
 python -m bench.checker [--full | --huge | --operations N]
 
@@ -40,13 +41,7 @@ class Size:
     keys: int = KEYS
 
 
-SHORT = [
-    Size(1_000, 10, 0.01),
-    Size(10_000, 10, 0.01),
-    *(Size(100_000, processes, unknown) for processes in (5, 100) for unknown in (0.0, 0.2)),
-    Size(100_000, 100, 0.2, keys=1),
-    Size(1_000_000, 30, 0.05),
-]
+SHORT = [Size(100_000, 100, 0.2), Size(1_000_000, 30, 0.05)]
 FULL = [
     *(
         Size(operations, processes, unknown)

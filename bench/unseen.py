@@ -11,13 +11,13 @@ from __future__ import annotations
 
 import argparse
 import json
+import subprocess
+import sys
 import tempfile
 from collections import Counter
 from pathlib import Path
 
 import yaml
-
-from bench.request_faults import measure
 
 FOUND, MISSED, PASSED, FALSE_ALARM, NO_VERDICT = "found", "missed", "passed", "false alarm", "no verdict"
 
@@ -36,18 +36,19 @@ def compare() -> None:
     options = parser.parse_args()
     truth = yaml.safe_load((options.folder / "truth.yaml").read_text())
     # The failures are listed so that a reader can tell whether a lock failed for its bug, or for another reason.
-    head = ["lock", "server", "outcome", "s", "bug", "failures"]
+    head = ["lock", "server", "outcome", "bug", "failures"]
     print(f"| {' | '.join(head)} |\n{'|---' * len(head)}|")
     counts: Counter[str] = Counter()
     for name in options.locks or truth:
         with tempfile.TemporaryDirectory() as scratch:
             store = options.store or scratch
-            run = measure("test", str(options.folder / f"{name}.py"), "--json", "--quiet", f"--store={store}")
+            words = ["test", str(options.folder / f"{name}.py"), "--json", "--quiet", f"--store={store}"]
+            run = subprocess.run([sys.executable, "-m", "fencepost", *words], stdout=subprocess.PIPE, check=False)
         server, bug = truth[name]["server"], truth[name]["bug"]
-        failures = json.loads(run.output or "{}").get("failures", ())
-        counts[result := outcome(bug is not None, run.exit_code)] += 1
+        failures = json.loads(run.stdout or "{}").get("failures", ())
+        counts[result := outcome(bug is not None, run.returncode)] += 1
         shown = "; ".join(f"`{one['claim']}`: {one['title']}" for one in failures)
-        cells = name, server, result, f"{run.seconds:.0f}", " ".join((bug or "").split()), shown
+        cells = name, server, result, " ".join((bug or "").split()), shown
         print(f"| {' | '.join(cells)} |", flush=True)
     print(f"\n{', '.join(f'{count} {result}' for result, count in counts.items())}")
 

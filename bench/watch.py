@@ -21,7 +21,7 @@ from statistics import median
 from typing import Any
 
 #: The acquire-release cycles of each lock per row of the table.
-CYCLES = 10_000
+CYCLES = 3_000
 
 
 class Nothing:

@@ -1,19 +1,23 @@
 """One bug is one finding, whatever exposed it, and no known bug hides another."""
 
 import itertools
+import shutil
+import tempfile
 from dataclasses import replace
+from pathlib import Path
 
 import msgspec
 import pytest
 
-from bench.finding_pairs import is_new
-from bench.request_faults import BROKEN
 from fencepost.basics.atomic_files import write_json
+from fencepost.basics.exits import Exit
 from fencepost.campaigns.locktest.judging.failure_marks import of_search
 from fencepost.findings.replaced_cases import is_replaced
+from fencepost.gates.suites.findings_update import conclude
 from fencepost.gates.suites.summary import result_of
 from fencepost.results.bugs.bug_marks import Basis, Mark
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
+from fencepost.runs.results.result_entry import Entry
 from tests.fencepost.findings.filed_failures import (
     OVERLAP,
     built,
@@ -21,12 +25,22 @@ from tests.fencepost.findings.filed_failures import (
     replayed,
 )
 from tests.fencepost.findings.recorded_nights import runs_of
+from tests.fencepost.locktest.recorded_locks import BROKEN
 from tests.fencepost.suites.made_up_runs import Story, night
 
 NO_OWNER = Mark(Basis.MISTAKE, "release without an owner check", "release", "free")
 RACE = replace(NO_OWNER, what="check then act")
 OUTAGE = Mark(Basis.WEAKNESS, "an outage", "held")
 DISK = replace(OUTAGE, what="a disk fault")
+
+
+def is_new(entries: list[Entry], findings: Path) -> bool:
+    """Return whether these runs fail `--fail-on new` among the stored `findings`, which stay as they are."""
+    with tempfile.TemporaryDirectory() as copy:
+        if findings.is_dir():
+            shutil.copytree(findings, copy, dirs_exist_ok=True)
+        summary, _ = conclude("mine", entries, Path(copy), {}, "", only_new=True, announce=False)
+    return summary.exit is Exit.VIOLATED
 
 
 @pytest.mark.parametrize(

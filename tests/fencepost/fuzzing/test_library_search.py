@@ -2,29 +2,34 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from pathlib import Path
 from unittest import mock
 
 import pytest
 
-from bench import libraries as bench
 from checker.faults.exemptions import STARVATION
 from checker.verdict import ClaimResult, Finding, Results, Verdict
+from cluster.libraries import adapter_metadata
 from fencepost.basics.run_folder import RunFolder
-from fencepost.campaigns.fuzzing.simulated.fuzz import JobResult
 from fencepost.campaigns.locktest import seeded_runs
 from fencepost.gates.findings_page.facts import FIELD
 from fencepost.gates.suites import entry_runner, per_seed
 from fencepost.gates.suites.planning import Job
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.scenario import dump, load
+from fencepost.scenario import Scenario, adapters, dump, load
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
 
 ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
+#: Adapter variants to test besides the first class of each file.
+USES = ("etcd3:With", "etcd3gw:With", "postgresql-advisory:Pooled", "sherlock:WithoutExpiry")
+VARIANTS = tuple(name for name in adapters.MERGED.values() if name.partition(":")[2][0].isupper())  # not programs
+#: The node counts of systems that need several servers. All others get one, so that each fault reaches every client.
+NODES = {"redis-independent": 3, "redis-sentinel": 3, "redis-cluster": 3, "postgresql-pgbouncer": 2, "kubernetes": 2}
 
 
 @pytest.mark.slow
@@ -89,9 +94,17 @@ def test_a_starved_run_is_repeated_only_if_there_is_time(
     assert run.call_count == attempts
 
 
+def base_scenario(adapter: str, file: Path) -> Scenario:
+    nodes = NODES.get(adapters.find(adapter, None).server or "", 1)
+    work = {"kind": "worker", "clients": 1, "keys": 1, "rate": "1/s", "lease": "1s", "hold": "1ms"}
+    file.write_text(json.dumps({"library": adapter, "nodes": nodes, "time_limit": "1m", "workload": work}))
+    return load(file)
+
+
 @pytest.mark.slow
 def test_every_adapter_can_be_searched(tmp_path: Path) -> None:
-    drawn = [seeded_runs.draw(bench.entry(name, tmp_path).load(), 1) for name in bench.names()]
+    names = [*adapter_metadata.shipped(adapters.SHIPPED), *USES, *VARIANTS]
+    drawn = [seeded_runs.draw(base_scenario(name, tmp_path / "search.yaml"), 1) for name in names]
     assert not [complaint for one in drawn for complaint in rule_violations(one)]
 
 
@@ -105,9 +118,3 @@ def test_a_library_gets_one_search_that_can_be_stored(adapter, sequences, explor
     assert search.test.explore == (ExploreSpec(2 * seeded_runs.CASES_PER_SEED, True) if explores else None)
     (tmp_path / "repro.yaml").write_text(dump(search))
     assert (load(tmp_path / "repro.yaml").seed, load(tmp_path / "repro.yaml").test) == (7, search.test)
-
-
-def test_a_row_of_the_table_counts_no_failure_of_the_harness(tmp_path: Path) -> None:
-    runs = [JobResult("", 0, ("told",), "invalid", 0, {}), JobResult("", 1, (), "valid", 0, {}, failure="no server")]
-    row = bench.row(bench.entry("etcd-lock", tmp_path).load(), runs)
-    assert row == "| `etcd-lock` |  | 1 of 1 | `told` 1 |"

@@ -18,6 +18,20 @@ UNSEEN, REPORTS = "bench/unseen_locks", "bench/public_reports"
 #: A test with few cases mostly waits.
 JOBS = 4
 
+#: Each broken lock of the adapter `planted`, and the request that its failure has to name.
+BROKEN = {
+    "WatchdogDies": "EVAL",
+    "ExistsThenSet": "SET",
+    "SetThenExpire": "PEXPIRE",
+    "FailsOpen": "SET",
+    "RetriesBlindly": "SET",
+    "PlainDelete": "DEL",
+    "GetThenDelete": "DEL",
+    "SwallowsReleaseError": "EVAL",
+    "GetThenRenew": "SET",
+    "LostWakeup": "SUBSCRIBE",
+}
+
 #: By recording: the arguments of `fencepost test`.
 LOCKS = {
     "WatchdogDies": "planted:WatchdogDies -k hold.EVAL*.drop-re",

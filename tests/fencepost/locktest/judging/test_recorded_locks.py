@@ -2,8 +2,7 @@
 
 import pytest
 
-from bench.request_faults import BROKEN
-from tests.fencepost.locktest.recorded_locks import LOCKS
+from tests.fencepost.locktest.recorded_locks import BROKEN, LOCKS
 from tests.sampling import first_quick
 
 EXCLUSION = "mutual-exclusion"

@@ -1,1 +1,0 @@
-"""Measures how many second holders of a session lock are reported."""
