@@ -56,6 +56,7 @@ nav:
       - reference/report.md
       - reference/servers.md
       - reference/places.md
+      - reference/messages.md
       - reference/glossary.md
   - For contributors:
       - internals/architecture.md

@@ -45,13 +45,6 @@ class _Recorder:
         self._index += 1
 
 
-def simulated(operations: int, *, keys: int, processes: int, unknown_share: float, seed: int) -> list[Event]:
-    """Return a linearizable history: each operation takes effect at a random moment between its two events."""
-    events: list[Event] = []
-    _simulate(events.append, operations, keys, processes, unknown_share, seed)
-    return events
-
-
 def write_simulated(path: Path, operations: int, *, keys: int, processes: int, unknown_share: float, seed: int) -> None:
     """Stream the history of `simulated` to a file, so that it need not fit in memory."""
     encode = msgspec.json.Encoder().encode

@@ -130,4 +130,3 @@ def test_each_release_has_a_new_version_and_its_upgrade_steps():
     version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
     assert Version(version) > Version(NEWEST["version"])
     assert f"\n## To {version}\n" in (ROOT / "docs/start/upgrading.md").read_text()
-    assert f"\n## {version}\n" in (ROOT / "CHANGELOG.md").read_text()

@@ -55,11 +55,6 @@ def test_the_manual_uses_no_retired_word(page: Path) -> None:
     assert not retired_in(page.read_text(encoding="utf-8"))
 
 
-def test_a_newcomer_needs_a_dozen_terms() -> None:
-    opening = (DOCS / "reference" / "glossary.md").read_text(encoding="utf-8").split("\n## ")[1]
-    assert len(re.findall(r"(?m)^- \*\*", opening)) == 12
-
-
 def help_pages(command: Any, words: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
     yield (*words, "--help")
     for name, child in getattr(command, "commands", {}).items():

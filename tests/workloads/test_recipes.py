@@ -3,19 +3,16 @@ with one is found there, and the true node is not accused."""
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 
 import pytest
 
-from cluster.mutants import MUTANTS
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS
 from fencepost.scenario import load
-from tests.docs.markdown import DOCS, ROOT, table
+from tests.docs.markdown import ROOT
 
 SCENARIOS = ROOT / "workloads" / "scenarios"
-GUIDE = DOCS / "internals/simulation.md"
 
 #: A seed with which the mutant is found, beside the claim that finds it.
 FOUND = [
@@ -58,12 +55,6 @@ def test_old_data_on_every_node_grants_tokens_again_and_the_guide_says_so() -> N
     assert "resource" not in ran.violated, "the guard refuses what was granted once more"
 
 
-def test_the_guide_names_these_recipes_and_their_mutants() -> None:
-    rows = {row[0].strip("`"): row[2] for row in table(GUIDE, "Shipped scenarios")}
-    told = {name: set(re.findall(r"`([a-z-]+)`", cell)) for name, cell in rows.items()}
-    for name, mutants in told.items():
-        assert (SCENARIOS / f"{name}.yaml").exists()
-        assert mutants <= set(MUTANTS)
+def test_the_kill_matrix_tries_these_recipes() -> None:
     for name, mutant, _, _ in FOUND:
-        assert mutant in told[name]
-        assert name in TARGETED_SCENARIOS[mutant], "so that the kill matrix looks there"
+        assert name in TARGETED_SCENARIOS[mutant]

@@ -30,14 +30,15 @@ same release and server. In parentheses are the cases that ran short of CPU time
 |---|---|
 | **broken** | the named entries show a bug |
 | limit | the named entries show documented behaviour or a pitfall |
-| held | no case and no entry violates the claim, which is not a proof |
-| - | the claim does not apply, was not tested, or has no confirmed result |
+| held | no case and no entry violates the check, which is not a proof |
+| - | the check does not apply, was not tested, or has no confirmed result |
 """
 
 METHOD = """\
 ## How to read the entries
 
 Each entry is one cause. It has a scenario that shows it, and a control, `NAME-control`, that passes without the cause.
+Unless counts are given, each ran once and did so.
 
 ```sh
 fencepost run sherlock-half-second
@@ -177,8 +178,10 @@ def _versions(entry: Entry, seen: Mapping[str, RunCounts]) -> str:
 
 
 def _evidence(entry: Entry, seen: Mapping[str, RunCounts]) -> str:
-    counts = f"shown in {_count(entry.scenarios, seen)}, control passed {_count(entry.controls, seen)}"
-    return f"{FOUND_BY[entry.found_by]}: {_names(entry)} ({counts})"
+    found = f"{FOUND_BY[entry.found_by]}: {_names(entry)}"
+    if all(seen[name].runs == 1 for name in (*entry.scenarios, *entry.controls)):
+        return found
+    return f"{found} (shown in {_count(entry.scenarios, seen)}, control passed {_count(entry.controls, seen)})"
 
 
 def _names(entry: Entry) -> str:
