@@ -29,6 +29,8 @@ MARK = "fencepost"
 CAVEAT = "fencepost_caveat"
 #: The same for its verdict and worst news.
 SUMMARY = "fencepost_summary"
+#: The same for those caveats that `fencepost run` prints without -v.
+NOTE = "fencepost_note"
 
 SCENARIOS, SEEDS, STORE = "fencepost_scenarios", "fencepost_seeds", "fencepost_store"
 
@@ -129,25 +131,29 @@ def _store(config: pytest.Config) -> Path:
 
 
 def pytest_terminal_summary(terminalreporter: TerminalReporter) -> None:
-    """Print the caveats of the tests that passed, such as skipped faults, and then the worst news of each test.
+    """Print the worst news of each test, and what a pass leaves open. `-v` adds the details of how it went.
 
     They are not issued as warnings, which `-W error` would turn into failures.
     """
-    for title, wanted, outcomes in (("notes", CAVEAT, ["passed"]), ("results", SUMMARY, ["passed", "failed"])):
-        lines = [
-            f"{report.nodeid}: {value}"
-            for outcome in outcomes
-            for report in terminalreporter.stats.get(outcome, ())
-            for name, value in getattr(report, "user_properties", ())
-            if name == wanted
-        ]
-        if lines:
-            terminalreporter.section(f"Fencepost {title}", yellow=wanted == CAVEAT)
-            terminalreporter.line(escape_controls("\n".join(lines)))
+    lines = []
+    for report in (*terminalreporter.stats.get("passed", ()), *terminalreporter.stats.get("failed", ())):
+        for name, value in getattr(report, "user_properties", ()):
+            if name == SUMMARY:
+                lines.append(f"{report.nodeid}: {value}")
+            elif name == (CAVEAT if terminalreporter.verbosity > 0 else NOTE) and report.passed:
+                lines.append(f"  {value}")
+    if lines:
+        terminalreporter.section("Fencepost results")
+        terminalreporter.line(escape_controls("\n".join(lines)))
 
 
 def _expect_passed(test: pytest.Item, result: Result) -> None:
-    test.user_properties += [*((CAVEAT, caveat) for caveat in result.caveats), (SUMMARY, result.summary)]
+    with own_packages():
+        from fencepost.results.of_run import result_of
+
+    test.user_properties.append((SUMMARY, result.summary))
+    test.user_properties += ((CAVEAT, caveat) for caveat in result.caveats)
+    test.user_properties += ((NOTE, note) for note in result_of(result.results).brief.caveats)
     if not result.passed:
         pytest.fail(f"{result.summary}\n{result.explain()}", pytrace=False)  # pytest repeats the first line at its end
 

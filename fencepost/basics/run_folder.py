@@ -14,6 +14,9 @@ from fencepost.basics.atomic_files import document
 ORIGIN = "origin.json"
 _TIMED = ".timed.log"
 
+#: The JSON Schema beside a generated scenario or suite.
+SCHEMA = "fencepost.schema.json"
+
 
 class Origin(msgspec.Struct, frozen=True):
     """The start of the history: `at_ns` is the reading of `clock` at the history's time 0."""

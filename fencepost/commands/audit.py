@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 from typer.core import TyperGroup
@@ -36,6 +36,10 @@ class _DefaultToRun(TyperGroup):
         if args and args[0] not in (*self.commands, *ctx.help_option_names):
             args = ["run", *args]
         return super().parse_args(ctx, args)
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+        suites = self.commands["run"].params[0]
+        return [*super().shell_complete(ctx, incomplete), *suites.shell_complete(ctx, incomplete)]
 
 
 app = typer.Typer()

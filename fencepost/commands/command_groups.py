@@ -13,6 +13,7 @@ from cluster import linux_only, public_names
 from cluster.cli_common import RootGroup
 from fencepost.basics import option_defaults
 from fencepost.basics.exits import UserError
+from fencepost.commands import option_groups
 
 START = """\
 See a cluster fail:  fencepost run split-brain
@@ -90,7 +91,7 @@ def load(name: str) -> Any:
 def _options(command: Any) -> dict[str, str]:
     """Map each long option, without its dashes, to the name of its parameter."""
     options = [one for one in command.params if one.param_type_name == "option"]
-    return {max(one.opts, key=len).removeprefix("--"): str(one.name) for one in options}
+    return {option_groups.long_name(one): str(one.name) for one in options}
 
 
 def _all_names() -> set[str]:
@@ -122,6 +123,11 @@ class LazyGroup(RootGroup):
                     **command.context_settings,
                     "default_map": option_defaults.for_command(name, options),
                 }
+            option_groups.lay_out(name, command, brief="-h" in args and "--help" not in args)
+            if ctx.resilient_parsing:  # only a shell's request needs these imports
+                from fencepost.commands import completion
+
+                completion.add(name, command)
             self.add_command(command)
         return super().resolve_command(ctx, args)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+import difflib
 import shutil
 import sys
 from collections.abc import Mapping
@@ -15,7 +15,9 @@ from rich.markdown import Markdown
 
 from fencepost.basics import command_hints
 from fencepost.basics.exits import UserError
+from fencepost.commands import manual
 from fencepost.commands.app import JsonOption, make_console, print_json, write_file
+from fencepost.commands.manual import DOCS
 from fencepost.scenario import shipped
 
 app = typer.Typer()
@@ -28,7 +30,7 @@ app.add_typer(scenarios_app, name="scenarios")
 
 Names = Annotated[list[str], typer.Argument(metavar="NAME...", help="Names from `fencepost scenarios`.")]
 
-DOCS = Path(__file__).parents[1] / "docs"
+MATCHES_MAX = 5
 SECTIONS = {
     "start": "Tutorials",
     "guides": "How-to guides",
@@ -97,7 +99,7 @@ def _files(names: list[str]) -> Mapping[str, Path]:
 @app.command()
 def docs(
     page: Annotated[
-        str | None, typer.Argument(metavar="PAGE", help="A page or a section, such as faults#kill.")
+        str | None, typer.Argument(metavar="PAGE", help="A page, a section such as faults#kill, or a word to look up.")
     ] = None,
     examples: Annotated[
         Path | None, typer.Option(metavar="DIR", help="Copy the manual's example files to DIR, without overwriting.")
@@ -119,33 +121,23 @@ def _list_pages() -> None:
     for folder, title in SECTIONS.items():
         print(f"{title}:")
         for file in sorted((DOCS / folder).glob("*.md")):
-            heading = _read_page(file).partition("\n")[0].lstrip("# ")
+            heading = manual.read(file).partition("\n")[0].lstrip("# ")
             print(f"  {file.stem:<16}  {heading}")
 
 
-def _read_page(file: Path) -> str:
-    """Return a page without its comments, which are for its editors."""
-    return re.sub(r"(?m)^<!--.*-->\n+", "", file.read_text(encoding="utf-8"))
-
-
-def _section(text: str, anchor: str) -> str:
-    """Return the section with this anchor. Stored reports may name one that has moved, so the default is the page."""
-    # Code blocks are matched too, so that a comment in one is not taken for a heading.
-    headings = [one for one in re.finditer(r"(?ms)^```.*?^```$|^(#+) ([^\n]*)", text) if one[1]]
-    for place, heading in enumerate(headings):
-        if re.sub(r"[^\w -]", "", heading[2]).lower().replace(" ", "-") == anchor:
-            end = next((one.start() for one in headings[place + 1 :] if len(one[1]) <= len(heading[1])), None)
-            return text[heading.start() : end]
-    return text
+def _explanation(words: str) -> str:
+    """Return the section that best explains the words, and where else to look. Raises UserError."""
+    if not (found := manual.search(words)):
+        close = difflib.get_close_matches(words, manual.pages(), n=1)
+        hint = f"did you mean {close[0]}?" if close else "`fencepost docs` lists the pages"
+        raise UserError(f"{words}: the manual has no such page or word; {hint}")
+    best, *others = list(found)[:MATCHES_MAX]
+    see_also = f" See also {', '.join(others)}." if others else ""
+    return f"{found[best].rstrip()}\n\nThis is `fencepost docs {best}`.{see_also}\n"
 
 
 def _show_page(page: str) -> None:
-    """Print a page or one of its sections, given its name or any link to it."""
-    pages = {file.stem: file for file in DOCS.rglob("*.md")}
-    name = Path(page.partition("#")[0]).name.removesuffix(".md")
-    if name not in pages:
-        raise UserError(f"{page}: there is no such page; expected one of {', '.join(sorted(pages))}")
-    text = _section(_read_page(pages[name]), page.partition("#")[2])
+    text = manual.linked(page) or _explanation(page)
     if sys.stdout.isatty():
         make_console(False).print(Markdown(text))
     else:

@@ -35,7 +35,7 @@ from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
-from fencepost.scenario import Scenario, adapters
+from fencepost.scenario import Scenario, adapters, schema
 from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.story import is_story
 from fencepost.workers import worker_pools
@@ -223,7 +223,7 @@ def _by_parts(plan: Scenario, job: _Job, jobs: int | None) -> _Small:
 
 def _write(small: _Small, target: Path, job: _Job) -> None:
     scenario, finding = small.scenario, small.finding
-    write_file(target, partial(write_text, text=dump_brief(scenario, target)))
+    write_file(target, partial(schema.write_linked, text=dump_brief(scenario, target)))
     options = Options(scenario.clock_error, promises=adapters.promises(scenario))
     view = HistoryView.of(small.events, options)
     pictures = {".mmd": operation_diagram.mermaid(small.events, finding)}

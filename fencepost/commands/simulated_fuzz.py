@@ -13,7 +13,6 @@ from cluster import places, systems
 from cluster.plurals import counted
 from fencepost import scenario as scenarios
 from fencepost.basics import vocabulary
-from fencepost.basics.atomic_files import write_text
 from fencepost.basics.exits import UserError
 from fencepost.campaigns.fuzzing import summary
 from fencepost.campaigns.fuzzing.dispatch import Options, Searched
@@ -27,7 +26,7 @@ from fencepost.output import terminal
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.runs.store import layout
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, schema
 from fencepost.workers import worker_pools
 
 #: This many findings per search are rerun and stored in run directories. For the rest, only the scenario is written.
@@ -164,7 +163,7 @@ class _Reporter:
         file = self._folder / layout.folder_name(plan.name) / f"seed-{plan.seed}.yaml"
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
-            write_text(file, scenarios.dump(plan))
+            schema.write_linked(file, scenarios.dump(plan))
         except OSError as problem:
             self._notify(f"not kept    {file}: {problem.strerror or problem}")
         else:

@@ -24,6 +24,7 @@ from fencepost.results.entries import bug_entry, descriptions, explanation, node
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.stored_results import finding_of, read_content
 from fencepost.runs.results import analysis, bug_report
+from fencepost.scenario import schema
 from fencepost.scenario.reader import read_if_intact
 from fencepost.scenario.writer import dump_repro
 
@@ -104,7 +105,7 @@ class Example:
         self._write_pages(target)
         (target.path / ORIGIN).unlink(missing_ok=True)
         if origin is not None:
-            write_text(target.path / ORIGIN, dump_repro(origin))
+            schema.write_linked(target.path / ORIGIN, dump_repro(origin))
 
     def _copy_run(self, target: RunFolder) -> None:
         """Replace the example run. The files are staged first, so that a full disk leaves the old ones intact."""
@@ -122,6 +123,7 @@ class Example:
             node_logs.copy(run, draft, told.moments)
             bug_entry.write(draft.path, [self._entry])
             if draft.repro.exists():  # the run's own text may be about its other violation
+                schema.write_linked(draft.repro, draft.repro.read_text("utf-8"))
                 bug_report.write(draft, results, events)
             if events:
                 history_excerpt.write(run, events, self._found, told, draft)

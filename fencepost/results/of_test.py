@@ -8,8 +8,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
+from checker.grouping import grouped
 from checker.run_warnings import message_kind
 from checker.severity import harm_of, is_safety
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Finding, Results, Verdict
@@ -138,10 +140,9 @@ def _limits(test: LockTestResult) -> Iterator[Gap]:
         yield Gap(Kind.KNOWN_LIMIT, f"{limit.reason}: {harm_of(limit.claims[0])}. {advice}")
     if test.only:
         yield Gap(Kind.NOT_TESTED, f"all but -k {', '.join(test.only)}")
-    never_run = [fault for fault in test.untested if fault not in test.unexercised]
-    for cause, rows in (("no case had a verdict", test.unexercised), ("no case was run", never_run)):
-        if faults := [row_label(row) for row in rows if row not in test.not_tested]:
-            yield Gap(Kind.NOT_TESTED, f"{cause} for: {', '.join(faults)}")
+    possible = (row for row in test.untested if row not in test.not_tested)
+    for phrase, rows in grouped(possible, partial(_why_untested, test)).items():
+        yield Gap(Kind.NOT_TESTED, f"{', '.join(map(row_label, rows))}: {phrase}")
     if test.partly_tested:
         yield Gap(Kind.NOT_TESTED, f"cases not run: {', '.join(test.partly_tested)}")
     reasons = tuple(dict.fromkeys(test.not_tested.values()))
@@ -151,6 +152,12 @@ def _limits(test: LockTestResult) -> Iterator[Gap]:
     for note in (*test.notes, *test.weak_cases):
         if not note.endswith(reasons):
             yield Gap(Kind.DETAIL if note in test.asides else Kind.NOTE, plain(note))
+
+
+def _why_untested(test: LockTestResult, row: str) -> str:
+    if row in test.unexercised:
+        return "no case had a verdict"
+    return f"no case was run ({plain(test.left_out_reasons.get(row, 'the test ended first'))})"
 
 
 def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:

@@ -7,7 +7,7 @@ the same shape. Tolerating a bug changes the exit code, but neither the verdict 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from checker.chance_counts import Chances, total
@@ -62,6 +62,11 @@ class Result:
     def no_chance(self) -> list[str]:
         """What no call could have shown. A bug ends a run early, so beside one this would be no news."""
         return [] if self.exit is Exit.VIOLATED else list(no_chance.phrases(self.all_chances))
+
+    @property
+    def brief(self) -> Result:
+        """The result without the gaps that ask nothing of the reader."""
+        return replace(self, gaps=[gap for gap in self.gaps if gap.kind is not Kind.DETAIL])
 
     @property
     def caveats(self) -> list[str]:

@@ -42,7 +42,7 @@ METHODS = {
     "resign": "release",
     "failing_body": "raise",
 }
-_VERBS = (*ACTIONS, *METHODS, LEAD, WAIT)
+VERBS = (*ACTIONS, *METHODS, LEAD, WAIT)
 _SHARED = ("acquire_shared", "lock_shared")
 #: The actions that need no earlier acquire.
 WITHOUT_GRANT = ("acquire", "inspect", "read", "drop")
@@ -118,7 +118,7 @@ def _caller(step: Step) -> tuple[int, int]:
 
 def _step(item: Item, adapter: Adapter | None) -> Step:
     fields = item.fields(STEP_FIELDS + REPEAT_FIELDS + USAGE_FIELDS + STORY_FIELDS)
-    verb = fields.need("do", partial(_verb, adapter=adapter), "", f"one of {', '.join(_VERBS)}")
+    verb = fields.need("do", partial(_verb, adapter=adapter), "", f"one of {', '.join(VERBS)}")
     is_call = verb not in (LEAD, WAIT)
     for name in () if is_call else [name for name in fields.items if name not in _CUE_FIELDS]:
         remedy = f"only {', '.join(_CUE_FIELDS)}: no client takes it"
@@ -173,7 +173,7 @@ def _results(verb: str, item: Item) -> tuple[str, ...]:
 def _verb(item: Item, adapter: Adapter | None) -> str:
     if item.name() == "token":
         raise InvalidValueError(item.found(), "no such step: every acquire already asks for its token")
-    verb = one_of(_VERBS)(item)
+    verb = one_of(VERBS)(item)
     method = "acquire_shared" if verb in _SHARED else verb
     methods_known = adapter is not None and adapter.form in ("calls", "context") and not adapter.may_have_more
     # The call would be skipped, and the run would pass without having tested it.

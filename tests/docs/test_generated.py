@@ -27,4 +27,4 @@ def test_the_sample_locks_get_every_case_that_the_source_names() -> None:
     named = re.findall(r'(?:\.case|ClusterFault|RequestFault)\(\s*f?"([a-z][\w-]+)', source)
     page = (DIRECTORY / "cases.md").read_text(encoding="utf-8")
     assert named
-    assert not [name for name in named if not re.search(rf"\| `(\w+\.)*{name}", page)]
+    assert not [name for name in named if not re.search(rf"- `(\w+\.)*{name}", page)]

@@ -42,7 +42,7 @@ from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, subject_
 from fencepost.campaigns.locktest.sequences import actions, added_faults, named_cases, scripts
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from tools.reference.markdown import code, table
+from tools.reference.markdown import code, definitions
 
 TOPICS = {
     "Contention": contention_cases,
@@ -65,8 +65,7 @@ CLUSTER_TOPICS = {
     "Operators' commands": operator_commands,
     "Upgrades": upgrades,
 }
-HEADER = ("name", "what happens")
-THOROUGH = " (with `--thorough`)"
+THOROUGH = "†"
 
 
 def blocks() -> Iterator[str]:
@@ -74,7 +73,7 @@ def blocks() -> Iterator[str]:
     yield "# Cases"
     yield (
         "[`fencepost test`](../guides/test.md) runs those of these cases that apply to your lock, and `-k` selects "
-        "them by any part of their name. Times are for the default lease. "
+        "them by any part of their name. Times are for the default lease, and † marks what needs `--thorough`. "
         "[What a test does](../explanation/method.md) gives the overview."
     )
     yield from _section("## Calls", baseline_cases, _rows(baseline_cases.situations_of, locks))
@@ -166,4 +165,4 @@ def _section(heading: str, module: ModuleType, rows: Iterable[tuple[str, str]], 
     yield heading
     text = inspect.getdoc(module) or ""
     yield text if "\n" in text else ""
-    yield table(HEADER, ((code(form.format(name)), title) for name, title in rows))
+    yield definitions((form.format(name), title) for name, title in rows)

@@ -11,7 +11,7 @@ from cluster.systems.lockd import Lockd
 from fencepost.scenario import fault_plan
 from nemesis.kinds import KINDS, Form, Kind, Parameter, TargetType, Value
 from nemesis.spec import SHAPES
-from tools.reference.markdown import code, table
+from tools.reference.markdown import code, definitions, table
 
 SECTIONS = {
     TargetType.NODES: "Node faults",
@@ -25,7 +25,8 @@ def blocks() -> Iterator[str]:
     yield "# Faults"
     yield (
         "A scenario names a fault and its options as in `{fault: kill, target: all, at: 2s, for: 1s, stagger: 1s}`. "
-        "[Scheduling faults](nemesis.md) covers timing, targets and triggers."
+        "[Scheduling faults](nemesis.md) covers timing, targets and triggers. "
+        f"A *time* is {Form.SPAN}, such as `50ms..2s`."
     )
     for aims, title in SECTIONS.items():
         yield f"## {title}"
@@ -48,25 +49,29 @@ def _kind(name: str, kind: Kind) -> Iterator[str]:
         yield f"Needs exactly one of {code(*kind.one_of)}."
     if kind.targets:
         yield f"Its target is {code(*kind.targets)} or a list."
-    yield table(
-        ("option", "meaning", "value", "default"),
-        ((code(option), one.about, _values(one), _default(one)) for option, one in kind.parameters.items()),
-    )
+    first = next(other for other, alike in KINDS.items() if alike.parameters == kind.parameters)
+    if first != name and len(kind.parameters) > 1:
+        yield f"Its options are those of [{first}](#{first})."
+    else:
+        yield definitions(
+            (option, f"{one.about} ({_values(one)}{_default(one)})") for option, one in kind.parameters.items()
+        )
 
 
 def _values(parameter: Parameter) -> str:
     form, (low, high) = parameter.form, parameter.limits
     if parameter.choices:
         return code(*parameter.choices)
+    what = "a time" if form is Form.SPAN else form
     if math.isfinite(high):
-        return f"{form}, from {_written(form, low)} to {_written(form, high)}"
-    return f"{form}, at least {_written(form, low)}" if low else form
+        return f"{what} from {_written(form, low)} to {_written(form, high)}"
+    return f"{what}, at least {_written(form, low)}" if low else what
 
 
 def _default(parameter: Parameter) -> str:
     if parameter.default is None:
-        return "required" * parameter.required
-    return code(_written(parameter.form, parameter.default))
+        return "; required" * parameter.required
+    return f"; default {code(_written(parameter.form, parameter.default))}"
 
 
 def _written(form: Form, value: Value) -> str:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from fencepost.basics import command_hints
 from fencepost.basics.exits import UserError
+from fencepost.scenario import schema
 
 TEMPLATES = Path(__file__).parents[2] / "templates" / "new"
 
@@ -89,7 +90,7 @@ def service(name: str, folder: Path, compose: Sequence[Path] = ()) -> Skeleton:
     files = {
         **{file: _filled(template, module) for file, template in example.items() if not own},
         f"{module}.py": client,
-        f"{module}.yaml": _filled("service.yaml", module),
+        f"{module}.yaml": schema.LINK + _filled("service.yaml", module),
     }
     return replace(_write(folder, module, files), runs=not own)
 
@@ -122,7 +123,7 @@ def _adapter(module: str, server: str) -> str:
 
 
 def _scenario(module: str) -> str:
-    return _filled("library.yaml", module)
+    return schema.LINK + _filled("library.yaml", module)
 
 
 def _filled(template: str, module: str) -> str:
@@ -142,6 +143,8 @@ def write_new(folder: Path, texts: Mapping[str, str]) -> tuple[Path, ...]:
         for file, text in zip(files, texts.values(), strict=True):
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text, encoding="utf-8")
+            if text.startswith(schema.LINK):
+                file.with_name(schema.FILE).write_text(schema.as_json(), encoding="utf-8")
     except OSError as problem:
         raise UserError(f"new: {problem.filename}: {problem.strerror}") from problem
     return files

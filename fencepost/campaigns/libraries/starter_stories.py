@@ -55,9 +55,7 @@ def write_scenario(name: str, folder: Path, lock: Scenario | None, compose: Sequ
     name = _SUFFIX.sub("", name)
     promises = (lock and adapters.promises(lock)) or Promises()
     lease_s = max(2, math.ceil(promises.min_lease_s or 0))
-    written = _write({folder_name(name): "scenario"}, folder, lock, compose, name=json.dumps(name), lease_s=lease_s)
-    (folder / schema.FILE).write_text(json.dumps(schema.schema(), indent=1), encoding="utf-8")
-    return written
+    return _write({folder_name(name): "scenario"}, folder, lock, compose, name=json.dumps(name), lease_s=lease_s)
 
 
 def _write(
@@ -69,7 +67,7 @@ def _write(
     )
     values |= _values(lock) | {"library": lock and _library_fields(lock, folder, compose), "fitting": _fitting(lock)}
     texts = {f"{stem}.yaml": templates.get_template(f"{name}.yaml.txt").render(values) for stem, name in chosen.items()}
-    files = write_new(folder, texts)
+    files = write_new(folder, {file: schema.LINK + text for file, text in texts.items()})
     return Skeleton(files, tuple(command_hints.command([verb, str(files[0])]) for verb in ("validate", "run")))
 
 

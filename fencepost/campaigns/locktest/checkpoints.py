@@ -14,13 +14,12 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from fencepost.basics.atomic_files import write_text
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.results import bug_entries
 from fencepost.results.lock_test import LockTestResult, write_test
 from fencepost.results.of_test import merged
 from fencepost.runs.results.outcome import Outcome
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, schema
 from fencepost.scenario.writer import dump_repro
 
 logger = logging.getLogger(__name__)
@@ -73,7 +72,7 @@ class Checkpoints:
 
     def _write(self, so_far: LockTestResult) -> None:
         folder = self._folder
-        write_text(folder.repro, dump_repro(self.scenario))
+        schema.write_linked(folder.repro, dump_repro(self.scenario))
         bug_entries.store(so_far, folder.path)
         write_test(folder, so_far)
         if self._file_bugs is not None:

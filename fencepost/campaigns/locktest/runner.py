@@ -51,7 +51,7 @@ from fencepost.runs.provenance.tested_code import withheld
 from fencepost.runs.results import record, tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.store import disk_space, layout
-from fencepost.scenario import Scenario, adapters, container_fields, dump, fixed_addresses
+from fencepost.scenario import Scenario, adapters, container_fields, dump, fixed_addresses, schema
 from fencepost.scenario.writer import dump_repro
 from fencepost.workers.remote.sessions import SILENCE_S_MAX, DaskWorkers
 from fencepost.workers.worker_pools import DaskPool, EngineError
@@ -325,7 +325,7 @@ class _Test:
         failure = errors[0] if done.exit_code == Exit.HARNESS else None
         outcome = Outcome(scenario, folder, results, failure, signal)
         write_results(folder, outcome.to_dict())
-        write_text(folder.repro, dump_repro(scenario))
+        schema.write_linked(folder.repro, dump_repro(scenario))
         return done, outcome
 
     def unwritten(self, scenario: Scenario, problem: str) -> tuple[LockTestResult, Outcome]:

@@ -122,7 +122,7 @@ class Report:
             lacks = (f"not {', '.join(names)} ({why})" for why, names in grouped(faults, faults.get).items())
             row("faults", f"at {place}: {'; '.join(lacks) or 'all are supported'}")
         if not self.unable:
-            console.print(f"scenarios    all {self.scenarios} shipped scenarios can run here", highlight=False)
+            row("scenarios", f"{self.scenarios} of the shipped scenarios were checked, and can run here")
         for name, why in self.unable.items():
             row("scenarios", f"{name} can't run here: {why}")
 

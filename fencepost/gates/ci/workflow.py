@@ -33,6 +33,7 @@ from fencepost.scenario import (
     fault_plan,
     load,
     prebuilt_images,
+    schema,
     suite_file,
 )
 from fencepost.scenario.lock_test import LockTestSpec
@@ -64,7 +65,7 @@ def write_suite(name: str, folder: Path) -> list[str]:
     if not scenarios:
         text = (starter_files.TEMPLATES / "suite.yaml.txt").read_text(encoding="utf-8")
         about = "scenarios of lockd, because no scenario or adapter was found"
-    (file,) = starter_files.write_new(folder, {f"{name}.yaml": text})
+    (file,) = starter_files.write_new(folder, {f"{name}.yaml": schema.LINK + text})
     command = command_hints.command(["suite", str(file), "--fail-on", "new"])
     return [f"wrote {file}", f"it lists {about}; run it with:", f"  {command}"]
 
@@ -132,7 +133,8 @@ def _files(provider: str, folder: Path, suite: Path) -> tuple[dict[Path, bytes],
             raise UserError(
                 f"new ci: there are no scenarios or adapters in {folder}; `fencepost new library NAME` writes both"
             )
-        files[suite] = text.encode()
+        files[suite] = (schema.LINK + text).encode()
+        files[suite.with_name(schema.FILE)] = schema.as_json().encode()
     if provider == "gitlab" and any(scenario.place == "docker" for scenario in scenarios):
         notes.append("the job starts containers: give it a runner with a local Docker engine and Compose")
     if (source := install_source.url()) is None:

@@ -8,14 +8,21 @@ from dataclasses import dataclass, field
 
 from checker import CATALOG
 from checker.claims.claim import PublishedColumn
+from fencepost.basics import vocabulary
 from fencepost.gates.findings_page.facts import Entry, Library, violated
 from fencepost.gates.findings_page.run_summaries import LockTestSummary, RunCounts
 from fencepost.results.lock_test import State
 
+
+def heading(column: PublishedColumn) -> str:
+    return vocabulary.capitalized(vocabulary.check(column.value))
+
+
 _LIBRARIES_FIRST = sorted(CATALOG.values(), key=lambda claim: not claim.for_libraries)
 #: Each column's claims. The first is the one that `fencepost test` judges for an ordinary lock.
 COLUMNS = {
-    column.value: [claim.name for claim in _LIBRARIES_FIRST if claim.published is column] for column in PublishedColumn
+    heading(column): [claim.name for claim in _LIBRARIES_FIRST if claim.published is column]
+    for column in PublishedColumn
 }
 #: A violation without an entry has no control and no promise behind it, so it is not published.
 _WORDS = {State.BROKEN: "-", State.NOT_PROMISED: "-"}

@@ -9,7 +9,6 @@ from functools import partial
 from msgspec.structs import replace
 
 from checker.claims.claim import PublishedColumn
-from fencepost.basics import vocabulary
 from fencepost.gates.findings_page import guarantees
 from fencepost.gates.findings_page.facts import Entry, Facts, Kind, violated
 from fencepost.gates.findings_page.run_summaries import LockTestSummary, RunCounts
@@ -62,7 +61,7 @@ _HEADINGS = {
 }
 #: The headings of bugs, most severe first, and the claims that belong under each.
 SEVERITIES = {
-    heading: [claim for column in columns for claim in guarantees.COLUMNS[column.value]]
+    heading: [claim for column in columns for claim in guarantees.COLUMNS[guarantees.heading(column)]]
     for heading, columns in _HEADINGS.items()
 }
 FOUND_BY = {"script": "script", "search": "search", "both": "script and search", "test": "`fencepost test`"}
@@ -124,8 +123,7 @@ def _guarantees(rows: Sequence[guarantees.Row], numbers: Mapping[str, int]) -> s
         cells = (cell(row, column) for column in guarantees.COLUMNS)
         adapter = f"`{row.adapter}`" if row.adapter else ""
         lines.append([f"{row.name} {row.release[1]}", row.backend, adapter, count, *cells])
-    checks = (vocabulary.capitalized(vocabulary.check(column)) for column in guarantees.COLUMNS)
-    return _table(("Library", "Server", "Adapter", "Cases", *checks), lines)
+    return _table(("Library", "Server", "Adapter", "Cases", *guarantees.COLUMNS), lines)
 
 
 def _numbers(names: Iterable[str], numbers: Mapping[str, int]) -> str:

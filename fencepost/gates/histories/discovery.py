@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from checker import recordings
-from fencepost.basics.run_folder import RunFolder
+from fencepost.basics.run_folder import SCHEMA, RunFolder
 
 _COMPRESSED = (".gz", ".bz2", ".xz", ".zst", ".zip", ".lz4")
 
@@ -73,7 +73,7 @@ def _is_odd_history(name: str) -> bool:
 def _candidates(folder: Path) -> list[Path]:
     """Return the files of a folder that are named like histories, except for recordings."""
     files = (one for one in folder.glob("[!.]*") if _HISTORY_NAME.search(one.name) and one.is_file())
-    return sorted(set(files) - set(recordings.files(folder)))
+    return sorted(set(files) - {*recordings.files(folder), folder / SCHEMA})
 
 
 def _is_run(folder: Path) -> bool:
@@ -133,6 +133,7 @@ def _below(top: Path) -> Histories:
                 beside.ignored.extend((*unsure, *(folder / one for one in names if _is_odd_history(one))))
             folders[:] = [] if run and _is_run(folder) else sorted(one for one in folders if not one.startswith("."))
             links += [folder / one for one in folders if (folder / one).is_symlink()]
+    files = [file for file in files if file.name != SCHEMA]
     # Between runs, a store keeps summaries and journals with the same suffixes as histories.
     loose = {file for file in files if _HISTORY_NAME.search(file.name) and (file.parent == top or not runs)}
     return Histories(sorted({*runs, *loose, *beside.paths}), sorted({*files, *beside.ignored} - loose))

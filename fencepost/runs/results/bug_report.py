@@ -30,7 +30,7 @@ from fencepost.results.entries.explanation import Step
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs.provenance import containers
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.scenario import ScenarioError
+from fencepost.scenario import ScenarioError, schema
 
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
@@ -282,7 +282,7 @@ def _how_to_reproduce(folder: RunFolder) -> Iterator[str]:
     yield _TO_REPRODUCE
     yield "Install Fencepost and the server, then run this inside the attached directory. It exits with 1 if the bug"
     yield "shows, with 0 if it does not, and with 3 if too little was tested.\n\n    fencepost repro repro.yaml"
-    scenario = folder.repro.read_text("utf-8").splitlines()
+    scenario = folder.repro.read_text("utf-8").removeprefix(schema.LINK).splitlines()
     if len(scenario) <= SCENARIO_LINES_MAX:
         yield "\n`repro.yaml`:\n"
         yield from (f"    {line}" for line in scenario)

@@ -15,13 +15,12 @@ from checker.claims.catalog import CATALOG
 from checker.history import Event
 from cluster import places
 from cluster.redaction import mask
-from fencepost.basics.atomic_files import write_text
 from fencepost.results.bugs import fair_replay
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome
-from fencepost.scenario import Scenario, ScenarioError, override
+from fencepost.scenario import Scenario, ScenarioError, override, schema
 from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.by_role import by_role
 from fencepost.scenario.reproduces import DIGEST, Reproduces, digest
@@ -35,14 +34,14 @@ def write(path: Path, scenario: Scenario, title: str = "") -> None:
     comment = "".join(f"# {line}\n" for line in title.splitlines())
     story = comment + dump_brief(replace(scenario, reproduces=None))
     if (bug := scenario.reproduces) is None:
-        write_text(path, story)
+        schema.write_linked(path, story)
         return
     fields = bug.to_dict()
     if bug.is_edited:
         fields[DIGEST] = "edited"
     elif scenario.test is None and mask(story, runnable=True) == story:  # masking a secret rewrites the file
         fields[DIGEST] = digest(cast(yaml.Node, yaml.compose(story)))
-    write_text(path, story + to_yaml({"reproduces": fields}))
+    schema.write_linked(path, story + to_yaml({"reproduces": fields}))
 
 
 def bug_of(entry: BugEntry) -> Reproduces:
@@ -79,7 +78,7 @@ def describe_case(outcome: Outcome, events: Sequence[Event], *, on_used_cluster:
     """
     file = outcome.folder.repro
     entries = bug_entry.read(outcome.folder.path)
-    text = file.read_text("utf-8")
+    text = file.read_text("utf-8").removeprefix(schema.LINK)
     if not entries or "\nreproduces:" in text:
         return
     bug = with_chances(bug_of(entries[0]), outcome.results, events)
@@ -89,7 +88,7 @@ def describe_case(outcome: Outcome, events: Sequence[Event], *, on_used_cluster:
     if scenario != ran or text.endswith(dump_repro(ran)):
         write(file, replace(scenario, reproduces=bug), title)
     else:  # the test has put a search there, or a script that tries each node
-        write_text(file, text + to_yaml({"reproduces": bug.to_dict()}))
+        schema.write_linked(file, text + to_yaml({"reproduces": bug.to_dict()}))
 
 
 def with_roles(scenario: Scenario, events: Sequence[Event], planned: Scenario | None = None) -> Scenario:

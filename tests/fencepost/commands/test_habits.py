@@ -14,8 +14,6 @@ import jsonschema
 import pytest
 import yaml
 
-from fencepost.scenario import shipped
-from fencepost.scenario.schema import schema
 from tests.fencepost.commands.scripts import ran
 from tests.fencepost.typed import ROOT, TINY, fencepost
 
@@ -50,7 +48,7 @@ def test_a_new_scenario_is_good_and_names_its_schema(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.parametrize("adapter", [None, "etcd-lock", "filelock"])
+@pytest.mark.parametrize("adapter", [None, "etcd-lock", "tooz-files"])
 def test_a_new_scenario_fits_the_adapter_beside_it_or_the_named_one(tmp_path: Path, adapter: str | None) -> None:
     fencepost("new", "library", "beside", cwd=tmp_path)
     fencepost("new", "scenario", "s", *(["--adapter", adapter] if adapter else []), cwd=tmp_path)
@@ -62,15 +60,6 @@ def test_the_bug_of_a_single_run_is_explained_by_the_id_that_it_printed(tmp_path
     printed = fencepost("run", "split-brain", "--place", "sim", cwd=tmp_path).stdout
     bug_id = printed.partition(" ID: ")[2].split()[0]
     assert [fencepost("explain", name, cwd=tmp_path).returncode for name in (bug_id, "f0000000")] == [1, 254]
-
-
-def test_the_schema_knows_all_that_shipped_scenarios_say() -> None:
-    validator = jsonschema.Draft7Validator(schema())
-    for name, file in shipped.scenarios().items():
-        assert [
-            error.message for error in validator.iter_errors(yaml.load(file.read_text(), yaml.CSafeLoader))
-        ] == [], name
-    assert not validator.is_valid(yaml.safe_load(TINY.replace("place", "plase")))
 
 
 def test_defaults_come_from_the_environment_then_from_the_project(

@@ -12,7 +12,6 @@ import pytest
 
 from cluster.libraries import adapter_metadata
 from cluster.registry import UnknownNameError
-from fencepost.basics import vocabulary
 from fencepost.basics.exits import UserError
 from fencepost.commands.findings_page import RUNS, TESTS, saved
 from fencepost.gates.findings_page import facts, guarantees, page, run_summaries
@@ -123,7 +122,7 @@ def test_the_published_table_contradicts_no_entry():
             labels = {f"{name} {run.library}" for name in names or [entry.library]}
             about = [row for row in rows if row["Library"] in labels and row["Server"] == run.backend]
             columns = [title for title, claims in guarantees.COLUMNS.items() if facts.violated(scenario) & set(claims)]
-            cells = [row[vocabulary.capitalized(vocabulary.check(column))] for row in about for column in columns]
+            cells = [row[column] for row in about for column in columns]
             assert cells, scenario
             assert all(number in re.findall(r"\d+", cell) and "broken" in cell for cell in cells), (scenario, cells)
 

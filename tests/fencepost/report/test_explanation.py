@@ -269,7 +269,7 @@ def test_a_report_leads_with_the_safety_violation_and_has_the_warnings_after_it(
     results = dataclasses.replace(checked, claims=claims, warnings=("release raised LockError (3 times)",))
     page = render(events, results.to_dict(), RunInfo(notices=["SIGINT ended this run"]))
     body = page[page.index("<body>") :]
-    parts = ("</span> unsafe</span>", "<h1>", "SIGINT", 'class="lanes"', "<b>fencing", "LockError")
+    parts = ("</span> unsafe</span>", "<h1>", "SIGINT", 'class="lanes"', "<b>monotonic tokens", "LockError")
     positions = [body.index(part) for part in parts]
     assert positions == sorted(positions)
     assert body.index('<th scope="row">fencing') < body.index('<th scope="row">available')

@@ -77,6 +77,7 @@ def summarize(
         only=subject.spec.only,
         chances=log.chances,
         limits=_known_limits(subject, log),
+        left_out_reasons={skipped.case.row: skipped.reason for skipped in reversed(omissions.not_run)},
         left_out={row: [case.name for case in cases] for row, cases in gaps.left_out(log, omissions).items()},
     )
     result = tolerance.apply(result)

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from checker.severity import worst_first
 from checker.timeline import NANOSECONDS
 from cluster.plurals import counted
-from fencepost.basics.atomic_files import write_text
 from fencepost.campaigns.locktest.judging.attempt import Attempt
 from fencepost.campaigns.locktest.periods.reduction import Kinds, Reduction, listed
 from fencepost.campaigns.locktest.periods.searcher import Searcher
@@ -21,7 +20,7 @@ from fencepost.output.console.progress import about
 from fencepost.results.diagnosis.clusters.cluster import Cluster
 from fencepost.results.entries import phrases
 from fencepost.results.lock_test import Failure, LockTestResult
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, schema
 from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.writer import dump_repro
 
@@ -51,7 +50,7 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
     failures = list(map(with_details, result.failures))
     unconfirmed = list(map(with_details, result.unconfirmed))
     for path, by_claim in replays.items():  # a period may show several bugs, and has one file
-        write_text(path, dump_repro(by_claim[min(by_claim, key=worst_first)]))
+        schema.write_linked(path, dump_repro(by_claim[min(by_claim, key=worst_first)]))
     totals = searcher.totals
     return replace(result, failures=failures, unconfirmed=unconfirmed, search=totals.figures(), chances=totals.chances)
 

@@ -15,7 +15,7 @@ from fencepost.runs.provenance.versions import versions
 from fencepost.runs.results import analysis, bug_report, record, repro_file
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, schema
 from fencepost.scenario.writer import dump_repro
 
 logger = logging.getLogger(__name__)
@@ -46,7 +46,7 @@ def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: Ru
 
 def replace_repro(scenario: Scenario, title: str, folder: RunFolder) -> None:
     """Store another scenario than the run's own as the one that `repro` runs."""
-    write_text(folder.repro, f"# {title}\n{dump_repro(scenario)}")
+    schema.write_linked(folder.repro, f"# {title}\n{dump_repro(scenario)}")
 
 
 def write_reports(outcome: Outcome, *, on_used_cluster: bool = False) -> None:
