@@ -155,8 +155,6 @@ class LockTestResult(msgspec.Struct, frozen=True):
     not_tested: dict[str, str] = {}
     #: Those of them that another machine could inject.
     unsupported: tuple[str, ...] = ()
-    #: Why the first case of each row of `left_out` did not run, unless the test just ended before it.
-    left_out_reasons: dict[str, str] = {}
     #: Set for a search, whose `cases` are only the periods that showed something new.
     search: SearchFigures | None = None
     #: Empty unless the clients are written in Python.
@@ -169,6 +167,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     needs_s: int | None = None
     #: The sum of all runs' chances, by kind of fault.
     chances: dict[str, FaultCounts] = {}
+    #: Why the first case of each row of `left_out` did not run, unless the test just ended before it.
+    left_out_reasons: dict[str, str] = {}
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))

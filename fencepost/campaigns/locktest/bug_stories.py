@@ -51,7 +51,7 @@ class Shrinker:
         hint = f"no short one was found; `fencepost shrink {bug.id}` tries for longer"
         if not bug.evidence or self.interrupts.first or time.monotonic() >= self.until:
             return hint
-        self.say(f"shrinking {bug.entry.kind} ({bug.id}) to a short story, on fresh clusters; Ctrl-C skips this")
+        self.say(f"shrinking {bug.entry.name} ({bug.id}) to a short story, on fresh clusters; Ctrl-C skips this")
         name, run, story = f"story.{bug.id}", RunFolder(bug.folder), None
         reduction = Reduction(
             dataclasses.replace(scenario, name=name),

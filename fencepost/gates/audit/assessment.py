@@ -161,7 +161,7 @@ class Assessment:
 
     def _outcome(self) -> str:
         if claims := [bug.claim for bug in self.result.all_bugs if not bug.tolerated]:
-            return f"showed a violation: {vocabulary.bug(min(claims, key=worst_first))}"
+            return f"showed a violation of {vocabulary.check(min(claims, key=worst_first))}"
         if self.value == FAILED:
             return f"has incomplete evidence: {self.suite.gaps[0]}"
         if warnings := dict.fromkeys(gap.reason for gap in self.result.blocking):

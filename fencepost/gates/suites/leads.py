@@ -58,12 +58,12 @@ def brief(finding: Finding) -> str:
     """Return a few words that tell a finding from the others, with its ID."""
     entry = finding.shown
     detail = entry.where[0] if entry.where else entry.when or finding.signature.situation
-    return f"{entry.kind} ({finding.id}): {detail}"
+    return f"{entry.name} ({finding.id}): {detail}"
 
 
 def abridged(entry: Entry, leads: Sequence[Lead]) -> Entry:
     """Return a run for a table, where it only names its findings."""
-    names = (f"{lead.finding.shown.kind} ({lead.finding.id})" for lead in leads)
+    names = (f"{lead.finding.shown.name} ({lead.finding.id})" for lead in leads)
     release = entry.message.partition(": ")[0] + ": " if entry.message.startswith(("server ", "with ")) else ""
     return replace(entry, message=release + ", ".join(names)) if leads else entry
 

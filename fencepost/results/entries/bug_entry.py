@@ -111,6 +111,11 @@ class BugEntry:
         return vocabulary.bug(self.shown_as or self.claim)
 
     @property
+    def name(self) -> str:
+        """What its sentence calls it, for the lines that refer to it."""
+        return self.diagnosis if self.diagnosis and self.sentence.lower().startswith(self.diagnosis) else self.kind
+
+    @property
     def safety(self) -> bool:
         return is_safety(self.claim)
 

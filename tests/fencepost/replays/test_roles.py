@@ -8,7 +8,8 @@ import pytest
 from fencepost.campaigns import replays
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs.results import repro_file
-from fencepost.scenario import fault_plan, load
+from fencepost.scenario import fault_plan, load, read
+from fencepost.scenario.by_role import by_role
 from tests.fencepost.replays import outcomes
 from tests.fencepost.report.renewing import Script
 from tests.fencepost.typed import written
@@ -118,3 +119,11 @@ def test_an_old_report_gets_its_roles_from_its_history(tmp_path):
 def test_the_nodes_that_an_author_named_stay(tmp_path):
     scenario = scenario_of(OLD + "expect: {invalid: [mutual-exclusion]}", tmp_path, "mine.yaml")
     assert all(run.scenario == scenario for run in replayed(scenario, tmp_path, another).outcomes)
+
+
+def test_the_node_that_a_command_is_about_gets_a_role_too(tmp_path):
+    fault = "{fault: command, name: evict, target: [n2], node: n3, at: 1s, for: 1s}"
+    (tmp_path / "s.yaml").write_text(f"{LOAD}nemesis: [{fault}]")
+    scenario = by_role(read(tmp_path / "s.yaml"), elections(n3=0))
+    (command,) = scenario.nemesis
+    assert [scenario.roles[role] for role in (*command.target, dict(command.options)["node"])] == ["follower", "leader"]

@@ -272,7 +272,7 @@ def test_a_report_leads_with_the_safety_violation_and_has_the_warnings_after_it(
     parts = ("</span> unsafe</span>", "<h1>", "SIGINT", 'class="lanes"', "<b>monotonic tokens", "LockError")
     positions = [body.index(part) for part in parts]
     assert positions == sorted(positions)
-    assert body.index('<th scope="row">fencing') < body.index('<th scope="row">available')
+    assert body.index('<th scope="row">monotonic tokens') < body.index('<th scope="row">availability')
 
 
 def test_a_notice_of_loss_does_not_end_the_call_that_it_interrupts():

@@ -59,7 +59,7 @@ def test_a_step_that_failed_by_a_violation_is_not_counted_as_another(covers, tmp
     told = replace(failed, findings=(Finding("told", Verdict.INVALID, "held"),))
     bug_entry.write(tmp_path, [bug_entry.BugEntry("told", "Unnoticed loss", hint="ask a majority", covers=covers)])
     text = printed.of_run(ended({"told": told, "asserted": failed}, folder=RunFolder(tmp_path)))
-    assert ("unsafe" in text, "asserted" in text) == (True, not covers)
+    assert ("unsafe" in text, vocabulary.check("asserted") in text) == (True, not covers)
 
 
 def test_each_kind_of_warning_shows_once():
@@ -92,18 +92,31 @@ def test_a_pass_names_what_weakens_it():
     limited = replace(PASSED, exempted={"failover": 2})
     text = printed.of_run(ended({"mutual-exclusion": limited, "told": ClaimResult(Verdict.NOT_JUDGED)}))
     passed, *above, last = text.splitlines()
-    assert ("failover" in last, "told" in "".join(above), vocabulary.check("told") in passed) == (True, True, False)
+    told = vocabulary.check("told")
+    assert ("failover" in last, told in "".join(above), told in passed) == (True, True, False)
 
 
 @pytest.mark.parametrize("verdict", [Verdict.INVALID, Verdict.UNKNOWN])
 def test_only_the_checks_that_did_not_pass_show_their_evidence(verdict):
     text = printed.of_run(ended({"answers": ClaimResult(verdict, (Finding("answers", verdict, "the evidence"),))}))
-    assert ("the evidence" in text, "fencing" in text) == (True, False)
+    assert ("the evidence" in text, vocabulary.check("fencing") in text) == (True, False)
 
 
 def test_a_missed_minimum_is_named():
     missed = coverage.check({"kills": 0}, {"kills": 3}, Timeline.of([]))
     assert missed.findings[0].message in printed.of_run(ended({"coverage": missed}))
+
+
+@pytest.mark.parametrize("enough", [None, "fencing"])
+def test_a_run_that_was_stopped_at_its_violation_is_not_blamed_for_its_minimums(enough):
+    missed = coverage.check({"kills": 0}, {"kills": 3}, Timeline.of([]))
+    text = printed.of_run(ended({"fencing": ClaimResult(Verdict.INVALID), "coverage": missed}, enough=enough))
+    assert (Kind.TOO_LITTLE.label in text) == (enough is None)
+
+
+def test_pytest_gets_the_notes_that_a_run_prints():
+    end = ended({"errors": PASSED}, "the step own was skipped")
+    assert (end.result.brief.caveats, len(end.result.caveats)) == (["the step own was skipped"], 3)
 
 
 @pytest.mark.parametrize("fields", [{}, {"interrupted": "SIGINT"}, {"enough": "fencing"}])

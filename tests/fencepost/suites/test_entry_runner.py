@@ -19,7 +19,7 @@ from fencepost.gates.suites.planning import Job, Plan
 from fencepost.output import junit
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.violation_rate import Repetition
-from fencepost.scenario import ScenarioError
+from fencepost.scenario import ScenarioError, suite_file
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.syntax.yaml_document import Problem
 from tests.fencepost import printed
@@ -309,3 +309,9 @@ def test_a_suite_that_was_killed_goes_on(tmp_path: Path) -> None:
     resumed.end(0)
     with pytest.raises(UserError, match="the suite 'night' has no interrupted run"):
         Journal.resume(tmp_path, "night")
+
+
+def test_an_entry_has_the_name_of_its_runs_before_it_is_loaded(tmp_path: Path) -> None:
+    (tmp_path / "nightly.yaml").write_text("scenarios: [mutex-kills, {test: redis-py}, {fuzz: redis-py}]")
+    entries = suite_file.load(tmp_path / "nightly.yaml").entries
+    assert [entry.name for entry in entries] == [entry.load().name for entry in entries]

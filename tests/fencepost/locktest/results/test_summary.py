@@ -129,3 +129,9 @@ def test_the_diagram_shows_a_delayed_request_when_it_arrives(tmp_path):
 def test_plain_words_keep_two_locks_apart_and_leave_paths_alone():
     text = "EVAL fab5 freed lock c7-k1 and c7-k2 in /locks/c7-k1"
     assert vocabulary.plain(text) == "EVAL freed the lock and lock 2 in /locks/c7-k1"
+
+
+def test_a_fault_without_a_case_is_listed_with_its_reason(found):
+    test = replace(found[0], left_out={"quakes": ["a"]}, left_out_reasons={"quakes": "no probe"}, not_tested={})
+    (line,) = (text for _, text in summary.of(test).remarks(verbose=True) if "quakes" in text)
+    assert "no probe" in line
