@@ -22,15 +22,11 @@ def post(node, path, timeout=3, **body):
     return answer
 
 
-class TxnLock:
+class Unrenewed:
+    """Without renewals, the lock cannot meet the bug of `paused_leader.py`."""
+
     server = "etcd"
-    compose = {
-        "file": "compose.yaml",
-        "commands": {
-            "defrag": "etcdctl defrag",
-            "compact": "etcdctl compact --physical $(etcdctl get x -w fields | sed -n 's/^.Revision. : //p')",
-        },
-    }
+    compose = "compose.yaml"
     promises = {"tokens": "all-keys"}
 
     def __init__(self, server):
@@ -62,14 +58,22 @@ class TxnLock:
         with contextlib.suppress(OSError, http.client.HTTPException):
             post(self.node, "lease/revoke", timeout=1, ID=lease)
 
-    def renew(self, lock):
-        return int(post(self.node, "lease/keepalive", ID=lock.lease)["result"].get("TTL", 0)) > 0
-
     def token(self, lock):
         return lock.token
 
 
-class Plain(TxnLock):
-    """The same lock without operators' commands."""
+class Plain(Unrenewed):
+    def renew(self, lock):
+        return int(post(self.node, "lease/keepalive", ID=lock.lease)["result"].get("TTL", 0)) > 0
 
-    compose = "compose.yaml"
+
+class TxnLock(Plain):
+    """The same lock with operators' commands."""
+
+    compose = {
+        "file": "compose.yaml",
+        "commands": {
+            "defrag": "etcdctl defrag",
+            "compact": "etcdctl compact --physical $(etcdctl get x -w fields | sed -n 's/^.Revision. : //p')",
+        },
+    }
