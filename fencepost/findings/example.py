@@ -23,7 +23,7 @@ from fencepost.results.bugs.same_bug import gravity, has_other_diagnosis
 from fencepost.results.entries import bug_entry, descriptions, explanation, node_logs
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.stored_results import finding_of, read_content
-from fencepost.runs.results import analysis, bug_report
+from fencepost.runs.results import analysis, bug_report, source_line_rerun
 from fencepost.scenario import schema
 from fencepost.scenario.reader import read_if_intact
 from fencepost.scenario.writer import dump_repro
@@ -53,9 +53,10 @@ class Example:
         stored = [entry for entry in bug_entry.read(run.path) if entry.claim == claim]
         ids = [signature.id for signature in (violation.signature, *violation.former[:1])]
         own = (entry for name in ids for entry in stored if entry.id == name)
-        # Only the run itself could name a line, since its traces are gone.
+        # Only the run itself could name a line or quote its rerun, since its traces are gone.
         wrong = descriptions.wrong_in(found, recorded.cluster)
-        traced = (entry for entry in stored if entry.where and entry.wrong == wrong)
+        same = (entry for entry in stored if entry.wrong == wrong)
+        traced = (entry for entry in same if entry.where or source_line_rerun.ROW in dict(entry.more))
         if run.test.exists():  # a basic check without a run
             entry = violation.entry
         else:

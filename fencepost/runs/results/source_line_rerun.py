@@ -4,8 +4,8 @@ Tracing can slow a call through a large framework by a second, which would hide 
 run is not traced, and it alone gives the verdict. The second adds a line only if it shows the same mistake. The clients
 of a file lock are traced from the start: all their requests pass through Fencepost's hooks anyway.
 
-A script without faults has no proxies, so its first run cannot show a mistake in the requests. The second records them,
-and then gives the cause too.
+Many scripts run without proxies, which could alter a fault. The second run records their requests. The entry shows
+those if the same check failed again, and gets the cause that they show.
 """
 
 from __future__ import annotations
@@ -16,20 +16,20 @@ from dataclasses import replace
 import checker
 from cluster.libraries.adapter_metadata import Adapter
 from fencepost.basics.run_folder import RunFolder
-from fencepost.results.diagnosis import source_lines
+from fencepost.results.diagnosis import dead_nodes, source_lines
 from fencepost.results.diagnosis.blame import Blame
 from fencepost.results.diagnosis.mistakes import NO_HEARTBEAT, Mistake
 from fencepost.results.entries import bug_entry, explanation
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.entries.run_entries import LibraryRun
-from fencepost.runs import recording_proxies
 from fencepost.runs.results import analysis, bug_report
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters
 
-NOTICE = "running the steps once more to find the source line; Ctrl-C skips that"
+NOTICE = "running the steps once more for their requests and source lines; Ctrl-C skips that"
 _EXPLANATION = ("where", "cause", "fix", "docs", "seen", "hint", "shown_as", "at_fault")
+ROW = "Rerun"
 IN_RERUN = "in a traced rerun"
 
 
@@ -43,21 +43,17 @@ def is_traced_at_once(scenario: Scenario) -> bool:
 
 
 def is_useful(outcome: Outcome) -> bool:
-    """Return whether a traced run could add a line. A bug that is diagnosed in the servers has none."""
+    """Return whether a traced run could add a line, a cause or the requests."""
     scenario = outcome.scenario
     if outcome.failure is not None or outcome.signal is not None:
         return False
     if scenario.repeat > 1 or scenario.workload.load:  # a race may take minutes to show again
         return False
-    entries = bug_entry.read(outcome.folder.path)
-    if all(entry.at_fault == bug_entry.SERVER for entry in entries):
-        return False
     adapter = scripted_adapter(scenario)
-    if adapter is None or adapter.program is not None or is_traced_at_once(scenario):
+    if adapter is None or is_traced_at_once(scenario):
         return False
-    if any(map(_needs_replies, entries)):
-        return scenario.workload.wire is not False
-    return any(_may_get_line(blame, scenario) for blame in _blames(outcome))
+    of_clients = (blame for entry, blame in _blames(outcome) if not entry.diagnosis)
+    return _gains_requests(outcome) or (adapter.program is None and any(map(source_lines.may_find, of_clients)))
 
 
 def _needs_replies(entry: BugEntry) -> bool:
@@ -65,32 +61,39 @@ def _needs_replies(entry: BugEntry) -> bool:
     return bool(entry.diagnosis and entry.cause) and not entry.at_fault
 
 
-def _blames(outcome: Outcome) -> Iterator[Blame]:
-    """Yield the evidence of each violation that has an entry without a diagnosis."""
+def _blames(outcome: Outcome) -> Iterator[tuple[BugEntry, Blame]]:
+    """Yield each entry that cites a call, with the evidence of its violation."""
     folder = outcome.folder
     run = LibraryRun(checker.read(folder.history).events, StoredRun(folder).wire)
     for entry in bug_entry.read(folder.path):
         for _, finding in explanation.in_reading_order(outcome.to_dict(), entry.claim)[:1]:
-            if not entry.diagnosis and (blame := run.blame_of_script(finding, on_files=False)) is not None:
-                yield blame
+            if (blame := run.blame_of_script(finding, on_files=False)) is not None:
+                yield entry, blame
 
 
-def _may_get_line(blame: Blame, scenario: Scenario) -> bool:
-    if blame.server_faults and blame.cited[-1].outcome == "info":  # no request makes a client guilty of an outage
-        return source_lines.may_find(blame)
-    gains_requests = not blame.wire and with_requests(scenario).workload.wire
-    return bool(gains_requests) or source_lines.may_find(blame)
+def _gains_requests(outcome: Outcome) -> bool:
+    """Return whether the first run lacks requests that a reader needs, and that proxies could record."""
+    scenario = outcome.scenario
+    if scenario.workload.wire is not None or outcome.folder.wire.exists():
+        return False
+    if any(fault.linked_clients for fault in scenario.nemesis):  # a proxy would bypass the link
+        return False
+    return any(_needs_requests(entry, blame) for entry, blame in _blames(outcome))
 
 
-def with_requests(scenario: Scenario, entries: Sequence[BugEntry] = ()) -> Scenario:
-    """Return the scenario of the second run, which records requests unless that is declined or would alter a fault.
+def _needs_requests(entry: BugEntry, blame: Blame) -> bool:
+    """Return whether an entry is worth a second run. Requests add nothing to a server's outage or known mistake."""
+    if entry.diagnosis and entry.cause:
+        return _needs_replies(entry)
+    is_outage = bool(blame.server_faults) and blame.cited[-1].outcome == "info"
+    # Only without a proxy does a trace show which node a client kept connecting to.
+    return not is_outage and dead_nodes.outlasted_failover(blame) is None
 
-    That risk is taken if the first run's `entries` need the replies. An altered fault may only cost their explanation.
-    """
-    is_worth_it = recording_proxies.change_no_fault(scenario) or any(map(_needs_replies, entries))
-    if scenario.workload.wire is not None or not is_worth_it:
-        return scenario
-    return replace(scenario, workload=replace(scenario.workload, wire=True))
+
+def with_requests(outcome: Outcome) -> Scenario:
+    """Return the scenario of the second run. If its proxies alter a fault, that costs only the explanation."""
+    scenario = outcome.scenario
+    return replace(scenario, workload=replace(scenario.workload, wire=True)) if _gains_requests(outcome) else scenario
 
 
 def add_lines(outcome: Outcome, rerun: RunFolder) -> None:
@@ -105,12 +108,19 @@ def add_lines(outcome: Outcome, rerun: RunFolder) -> None:
 
 
 def with_line(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool = True) -> BugEntry:
+    """Return the entry with what the traced run adds: its explanation, and requests unless they were `recorded`."""
+    again = next((other for other in traced if other.claim == entry.claim or other.kind == entry.kind), None)
+    lines = [] if recorded or again is None else _steps_with_requests(again)
+    return _explained(entry, traced, recorded=recorded).shown_with(*bug_entry.labelled(ROW, lines))
+
+
+def _explained(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool) -> BugEntry:
     """Return the entry with the explanation of a traced one that has its claim, clients and cause, if there is one.
 
     Unless the first run has `recorded` its requests, the lack of a cause says nothing.
     """
     for other in traced:
-        says_more = bool(other.where or (other.cause and not entry.cause))
+        says_more = bool(other.where or (other.cause and not entry.cause and not entry.diagnosis))
         same_cause = other.cause == entry.cause or not (recorded or entry.cause)
         if _needs_replies(entry):
             says_more = same_cause = bool(other.at_fault and other.cause)
@@ -124,15 +134,14 @@ def with_line(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool = T
         explained = replace(entry, **{field: getattr(other, field) for field in _EXPLANATION})
         if other.docs == Mistake(NO_HEARTBEAT, "").page or (other.diagnosis and other.diagnosis == entry.diagnosis):
             explained = replace(explained, sentence=other.sentence)
-        if not recorded:
-            if other.cause not in ("", entry.cause):
-                explained = replace(explained, cause=f"in a traced rerun, {other.cause}")
-            explained = explained.shown_with(*bug_entry.labelled("Rerun", _steps_with_requests(other)))
+        if not recorded and other.cause not in ("", entry.cause):
+            explained = replace(explained, cause=f"in a traced rerun, {other.cause}")
         is_of_rerun = other.seen not in ("", entry.seen)  # the stored history does not show it
         return replace(explained, seen=f"in a traced rerun, {other.seen}") if is_of_rerun else explained
     return entry
 
 
 def _steps_with_requests(entry: BugEntry) -> list[str]:
-    """Return the lines of a rerun's `Seen` that have requests. Its cause rests on them, and the first run has none."""
-    return [step for step, evidence in zip(entry.steps, entry.evidence, strict=True) if evidence.requests]
+    """Return the lines of a rerun's `Seen` that have requests, under a heading."""
+    steps = [step for step, evidence in zip(entry.marked_steps, entry.evidence, strict=True) if evidence.requests]
+    return ["a second run failed too, and recorded [request -> reply]:", *steps] if steps else []

@@ -4,7 +4,7 @@ Most bugs match no rule, and a rule can be wrong. So every violation gets the sa
 
 1. A fact states what was recorded, and carries the events that show it. It draws no conclusion.
 2. `calls` has each call on the violation's lock, by any client, from the previous holder on. It adds the
-   failing client's calls since its last answer, on any lock, and the readers that still held the lock.
+   failing client's calls since its last answer, the calls on other locks if few, and the readers that held the lock.
 3. `outage` counts the calls on all locks that failed, and those that still worked.
 4. `nodes` has the faults and elections before the violation, and what the nodes themselves reported.
 5. `witness` has the calls that showed a grant or its session to be alive.

@@ -20,6 +20,8 @@ from fencepost.results.diagnosis.facts.requests import Requests
 
 #: An entry has this many lines of calls, unless more are decisive. Its report has all.
 LINES_MAX = 16
+#: More calls on other locks than this are load, and not the steps of a story.
+BYSTANDERS_MAX = 8
 _OF_PROCESS = {FORK: "forks a child, which releases the lock and exits", DROP: "drops its unused lock objects"}
 
 #: Calls that differ only in their times.
@@ -46,6 +48,14 @@ def on_locks(decisive: Sequence[Operation], cluster: Cluster, end: int) -> list[
             if start <= position(call) <= until or (call.index < until < position(call) and _may_have_acted(call)):
                 found[call.index] = call
     return in_order(found.values(), end)
+
+
+def on_other_locks(listed: Sequence[Operation], cluster: Cluster, end: int) -> list[Operation]:
+    """Return the few calls on other locks before the position `end`. Locks may share a session, a lease or a prefix."""
+    keys = {call.key for call in listed}
+    others = [call for call in cluster.history.operations if call.key not in keys and call.index < end]
+    recent = [call for call in others if listed[0].index < position(call)]
+    return next((calls for calls in (others, recent) if len(calls) <= BYSTANDERS_MAX), [])
 
 
 def in_order(calls: Iterable[Operation], end: int) -> list[Operation]:

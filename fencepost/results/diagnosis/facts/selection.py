@@ -43,7 +43,8 @@ def of_violation(
     start = min((call.index for call in decisive), default=(finding.details.between or [end - 1])[0])
     last = max(decisive, key=calls.position, default=None)
     if last is not None and on_lock:
-        on_lock = calls.in_order([*on_lock, *calls.since_last_answer(last, cluster)], end)
+        bystanders = calls.on_other_locks(on_lock, cluster, end)
+        on_lock = calls.in_order([*on_lock, *bystanders, *calls.since_last_answer(last, cluster)], end)
 
     found = nodes.faults_and_leaders(cluster, start, end, decisive, on_lock)
     if last is not None:
