@@ -32,15 +32,15 @@ FIXES = {
     "renewal without an owner check": "store a random owner per acquire; check and extend atomically; report a refusal",
     "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
     "an empty lock file": "write the owner to a temporary file and link() it into place, so that it is never empty",
-    "a grant without a write": "a read only shows that the lock was free: acquire it again after the wait",
+    "a grant without a write": "a read does not take the lock: succeed only after this acquire's own write",
     "an unlock on another connection": "keep one connection out of the pool from the lock to the unlock",
     "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
     "failing open": "let the error propagate, and report success only after an explicit yes",
     "an election that ends silently": "call the stop callback in a `finally` block around the renewal loop",
     "no local deadline": "keep a local monotonic deadline, one lease after the last successful renewal was sent",
-    "client clocks": "let the server's clock decide when a lease has expired",
+    "client clocks": "let the server's clock end a lease, and time renewals on a monotonic clock",
     "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
-    "a lease that starts before the wait": "start the lease when the lock is granted, and not before the first attempt",
+    "a lease that starts before the wait": "give a waiter its whole lease, counted from its grant",
     "a session without a heartbeat": "renew the session in the background, several times within its timeout",
     # Only the stored tests of earlier releases name these.
     "a refused acquire that writes": "change the lock and its expiry only if this acquire got it",
@@ -54,6 +54,7 @@ FILE_FIXES = {
     "client clocks": "take a lock over only after seeing it unchanged for a lease, on a monotonic clock",
     "a token drawn outside the lock": "draw the token while holding the lock",
 }
+REFUSE_LATE_RENEWAL = "let a renewal succeed only while its acquire still owns the lock"
 CREATE_EXCLUSIVELY = 'create the file exclusively, with open(path, "x") or O_EXCL, so that a second creation fails'
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.fencepost.synthetic import Script
 
-TWO_HOLDERS = "Client 8 acquired k1 while client 3 held it, with 0.836 s of its lease left"
+TWO_HOLDERS = "Two holders: client 8 acquired k1 while client 3 held it, with 0.836 s of its lease left"
 
 
 def two_holders(key: str = "k1") -> Script:

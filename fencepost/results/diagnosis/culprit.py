@@ -21,7 +21,7 @@ def find(blame: Blame) -> Culprit | None:
         return None
     if (grant := blame.spent_wait) is not None:
         lease = next((request for request in blame.requests(grant) if NEW_LEASE.search(request.label)), None)
-        return Culprit(grant, lease, "whose lease began before the wait")
+        return Culprit(grant, lease, "whose lease began before the wait" if lease else "")
     if (mistake := mistakes.recognize(blame)) is None:
         return observations.observe(blame).culprit or _freeing_acquire(blame)
     if mistake.name == mistakes.UNWRITTEN:

@@ -25,3 +25,5 @@ class Source(msgspec.Struct, frozen=True):
     did: str
     frames: tuple[Frame, ...]
     through: tuple[Frame, ...] = ()
+    #: False if the result of what it did was not recorded. The line then only groups failures.
+    is_proven: bool = True

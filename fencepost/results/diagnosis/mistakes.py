@@ -39,6 +39,7 @@ CHECK_THEN_ACT = "check then act"
 NO_HEARTBEAT = "a session without a heartbeat"
 FAILING_OPEN = "failing open"
 UNCHECKED_RELEASE = "release without an owner check"
+UNCHECKED_RENEWAL = "renewal without an owner check"
 UNWRITTEN = "a grant without a write"
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
@@ -55,6 +56,8 @@ class Mistake(msgspec.Struct, frozen=True):
     sentence: str = ""
     #: False if no reply shows that the request changed the lock. The mistake then only groups failures.
     is_proven: bool = True
+    #: Whether a bug in the server fits the evidence too.
+    may_be_server: bool = False
 
     @property
     def page(self) -> str:
@@ -108,7 +111,8 @@ def _client_clocks(blame: Blame) -> str | None:
         return None
     shifted = blame.faults
     if shifted and all(one.kind == CLIENT_CLOCK for one in shifted):
-        return f"the only fault was a shift of the clock of {', '.join(shifted[0].targets)}"
+        clients = sorted({client for fault in shifted for client in fault.targets})
+        return f"the only fault was a shift of the clock of {', '.join(clients)}"
     return None
 
 
@@ -332,7 +336,7 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "an empty lock file": _empty_file,
     CHECK_THEN_ACT: _check_then_act,
     UNCHECKED_RELEASE: _unchecked_release,
-    "renewal without an owner check": _unchecked_renewal,
+    UNCHECKED_RENEWAL: _unchecked_renewal,
     NO_HEARTBEAT: _no_heartbeat,
 }
 #: These are in no single call, so the request that a fault hit says nothing about their place.
@@ -348,10 +352,24 @@ def recognize(blame: Blame) -> Mistake | None:
     return None
 
 
-def _in_detail(mistake: Mistake, blame: Blame) -> Mistake:
+def _is_proven(name: str, blame: Blame) -> bool:
+    """Return False if a lock without this mistake could have left the same evidence."""
     release = blame.foreign_release
-    if mistake.name in (UNCHECKED_RELEASE, CHECK_THEN_ACT) and release and not blame.changed_lock(release):
+    if name in (UNCHECKED_RELEASE, CHECK_THEN_ACT) and release:
+        return blame.changed_lock(release)
+    if name == CHECK_THEN_ACT and blame.call is not None and blame.second_creation is None:
+        # A failover may have lost the other grant, and a request that only creates a lease checks nothing.
+        earlier = blame.lock_requests(blame.call)[:-1]
+        return not blame.server_faults and not all(effects.NEW_LEASE.search(request.label) for request in earlier)
+    return True
+
+
+def _in_detail(mistake: Mistake, blame: Blame) -> Mistake:
+    if not _is_proven(mistake.name, blame):
         return msgspec.structs.replace(mistake, is_proven=False)
+    renewal = blame.late_renewal if mistake.name == UNCHECKED_RENEWAL and not blame.on_files else None
+    if renewal is not None and not any(map(blame.changed_lock, blame.writes(renewal))):
+        mistake = msgspec.structs.replace(mistake, fix=vocabulary.REFUSE_LATE_RENEWAL, may_be_server=True)
     if mistake.name == CHECK_THEN_ACT and blame.second_creation is not None:
         return msgspec.structs.replace(mistake, fix=vocabulary.CREATE_EXCLUSIVELY)
     if blame.details.crossed_renewal is not None and blame.late_renewal is not None:  # only its request shows that

@@ -42,6 +42,7 @@ class Line(NamedTuple):
     telling: bool = False
     #: What the trace shows and the requests do not.
     observed: Observation | None = None
+    is_proven: bool = True
 
 
 def find(blame: Blame, traces: Traces) -> Line | None:
@@ -110,10 +111,10 @@ def _removal(blame: Blame, traces: Traces) -> Line | None:
         if call is not None and call.f == "acquire" and (went_stale or not is_recorded):
             continue
         who = client.replace("-", " ") if call is None else blame.named(call)
-        hint = OWN_LOCKS_ONLY if call in blame.process_events else ""
+        hint = OWN_LOCKS_ONLY if is_recorded and call in blame.process_events else ""
         did = "removed" if is_recorded else "tried to remove"  # only the wire log has the result
         observed = Observation(f"{who} {did} a lock file that another client was using", hint)
-        return Line(client, entry, f"{did} another client's lock file", True, observed)
+        return Line(client, entry, f"{did} another client's lock file", True, observed, is_recorded)
     return None
 
 
@@ -205,7 +206,7 @@ def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:
     first_of_each = {one.label: one for one in sent}
     senders = (traces.sender(one, blame.wire, blame.sender(one)) for one in first_of_each.values())
     shared = max(_shared(line.entry, list(filter(None, senders))), _of_client(line.entry))
-    return Source(line.did, frames[shared:], frames[:shared])
+    return Source(line.did, frames[shared:], frames[:shared], line.is_proven)
 
 
 def _during(call: Operation, blame: Blame, traces: Traces) -> list[Entry]:

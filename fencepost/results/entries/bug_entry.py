@@ -250,7 +250,9 @@ def _block(title: str, lines: Sequence[str]) -> list[str]:
 
 
 def where(source: Source) -> tuple[str, ...]:
-    """Return the lines of `Where` for a line of the lock's code."""
+    """Return the lines of `Where` for a line of the lock's code; none unless the run shows its effect."""
+    if not source.is_proven:
+        return ()
     line, *callers = source.frames
     return (
         f"{line.place} {vocabulary.plain(source.did)}",

@@ -59,9 +59,10 @@ def describe(claim: str, found: Conclusions, run: Recorded | None, *, drawn: boo
     """Return the entry of a violation. Without its `run`, it has only the conclusions."""
     entry = BugEntry(claim, found.sentence, where=found.where, when=found.when or "")
     if run is not None:
+        given = "" if run.finding.details.kind == phrases.NO_TOKEN else found.sentence
         entry = replace(
             entry,
-            sentence=found.sentence or phrases.sentence(run.finding, run.view, run.cluster, found.shown_as),
+            sentence=given or phrases.sentence(run.finding, run.view, run.cluster, found.shown_as),
             when=phrases.when(run.finding, run.cluster) if found.when is None else found.when,
         )
     if found.diagnosis is not None:
@@ -86,6 +87,8 @@ def _at_fault(found: Conclusions) -> str:
     """Return whose code the evidence points to; nothing if it does not tell the client from the server."""
     if found.diagnosis is not None:
         return "" if found.diagnosis.may_be_client else bug_entry.SERVER
+    if found.mistake is not None and found.mistake.may_be_server:
+        return ""
     is_proven = found.mistake is not None and found.mistake.is_proven
     return bug_entry.CLIENT if found.where or (is_proven and mistakes.blames_client(found.mistake)) else ""
 
@@ -124,9 +127,8 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
             if call.outcome == "ok"
             else "had no effect"
         )
-        entry = entry.shown_with(
-            ("Note", f"the nodes' log shows that {wording.client(call, cluster)}'s {call.f} {effect}")
-        )
+        named = f"{wording.client(call, cluster)}'s {call.f}, called at {clock(call.invoke.time)},"
+        entry = entry.shown_with(("Note", f"the nodes' log shows that {named} {effect}"))
     entry = entry.shown_with(*bug_entry.labelled("Stack", _hung_stack(run)))
     if drawn and run.wire:
         entry = replace(entry, diagram=picture_text.diagram(entry, run.view, run.wire))

@@ -6,7 +6,7 @@ import math
 import re
 from collections.abc import Sequence
 
-from checker.claims import asserted
+from checker.claims import asserted, replica_digests
 from checker.claims.catalog import CATALOG
 from checker.history import Operation
 from checker.service.outages import OUTAGE
@@ -24,6 +24,8 @@ from nemesis.cluster_monitor import BECAME_PRIMARY
 from nemesis.kinds import KILL, POWER_CUT, STOP
 
 NO_FAULT, NO_TIME = "no fault was active", "at a moment that the history does not show"
+#: The kind of finding that fails the check of tokens without any stale one.
+NO_TOKEN = "no-token"
 #: A title fits a summary's line after its number. A longer one loses these parts in turn: details, then last clauses.
 TITLE_CHARACTERS_MAX = 96
 _CALLER_DETAILS = r" \((?:thread|token) [^)]*\)"
@@ -45,11 +47,11 @@ def format_seconds(ns: int) -> str:
 
 def sentence(finding: Finding, view: HistoryView, cluster: Cluster, shown_as: str | None = None) -> str:
     """Return what went wrong, without the names of claims or of a story's steps."""
-    text = _of_holders(finding, cluster) or _of_claim(finding, view, cluster)
-    if text is None:
-        answer = _last_answer(finding, cluster) if finding.claim == asserted.CLAIM else None
-        what = answer or finding.headline.removeprefix(f"key {finding.key!r}: ")
-        text = f"{vocabulary.bug(shown_as or finding.claim)}: {what}"
+    kind = vocabulary.bug(shown_as or finding.claim)
+    if (holders := _of_holders(finding, view, cluster)) is not None:
+        text = f"{kind}: {holders}"
+    else:
+        text = _of_claim(finding, cluster) or f"{kind}: {_what_happened(finding, cluster)}"
     return vocabulary.capitalized(vocabulary.plain(text))
 
 
@@ -80,24 +82,27 @@ def overlap(finding: Finding, view: HistoryView) -> tuple[int, int] | None:
     return (start, end) if start < end else None
 
 
-def _of_holders(finding: Finding, cluster: Cluster) -> str | None:
-    """Return who acquired the lock while who held it; None if the finding does not name both."""
+def _of_holders(finding: Finding, view: HistoryView, cluster: Cluster) -> str | None:
+    """Return who acquired the lock while who held it; None if the finding is about no overlap."""
     details, key = finding.details, finding.key
     if finding.claim == "permits" and (beside := len(details.beside)):
         return f"{beside + 2} clients held lock {key} at once, but its limit is {beside + 1}"
     clients: dict[int | None, int] = {one.index: cluster.timeline.client(one.process) for one in finding.operations}
     holder, rival = clients.get(details.holder), clients.get(details.rival)
     if holder is None or rival is None:
-        return None
+        if details.stale_token or finding.claim == "fencing" or (both := overlap(finding, view)) is None:
+            return None
+        who = f"two clients held lock {key}" if len(set(clients.values())) > 1 else f"one client held lock {key} twice"
+        return f"{who} at once, for {format_seconds(both[1] - both[0])}"
     if details.late_renewal is not None:
-        return f"Client {holder} renewed {key} after losing it to client {rival}"
+        return f"client {holder} renewed {key} after losing it to client {rival}"
     if details.crossed_renewal is not None:
-        return f"Client {rival} acquired {key} while client {holder} renewed it, and both succeeded"
+        return f"client {rival} acquired {key} while client {holder} renewed it, and both succeeded"
     held = "again while it still held it" if holder == rival else f"while client {holder} held it"
     if len(details.tokens) == 2 and details.tokens[0] == details.tokens[1] is not None:
-        return f"Client {rival} acquired {key} {held}, and token {details.tokens[0]} was issued twice"
+        return f"client {rival} acquired {key} {held}, and token {details.tokens[0]} was issued twice"
     left = lease_left(finding)
-    return f"Client {rival} acquired {key} {held}" + f", with {left}" * bool(left)
+    return f"client {rival} acquired {key} {held}" + f", with {left}" * bool(left)
 
 
 def lease_left(finding: Finding) -> str:
@@ -107,7 +112,7 @@ def lease_left(finding: Finding) -> str:
     return f"{f'{left_s:.1f} s' if left_s >= 1 else format_seconds(round(left_s * NANOSECONDS))} of its lease left"
 
 
-def _of_claim(finding: Finding, view: HistoryView, cluster: Cluster) -> str | None:
+def _of_claim(finding: Finding, cluster: Cluster) -> str | None:
     claim, details, tokens = finding.claim, finding.details, finding.details.tokens
     lock = f"lock {finding.key}" if finding.key is not None else "a lock"
     clients = [cluster.timeline.client(operation.process) for operation in finding.operations]
@@ -116,15 +121,16 @@ def _of_claim(finding: Finding, view: HistoryView, cluster: Cluster) -> str | No
     if claim == "fencing" and len(tokens) == 2 and clients:
         acquired = f"Client {clients[-1]} acquired {finding.operations[-1].key}"
         return f"{acquired} with the stale token {tokens[1]}, after token {tokens[0]} had been issued"
-    if not details.stale_token and (both := overlap(finding, view)) is not None:
-        who = f"Two clients held {lock}" if len(set(clients)) > 1 else f"One client held {lock} twice"
-        return f"{who} at once, for {format_seconds(both[1] - both[0])}"
+    if details.kind == NO_TOKEN:
+        return f"Missing token: client {clients[0]} acquired the lock without a fencing token"
+    if claim == replica_digests.CLAIM and len(set(details.nodes)) < 2:  # all nodes may have the same log
+        return f"{'Wrong answer' if clients else 'Invalid state'}: {_what_happened(finding, cluster)}"
     if claim == "resource" and len(tokens) == 2:
         return f"The resource accepted a write with the stale token {tokens[1]} after one with {tokens[0]}"
     if claim == "leases":
         return finding.headline.replace(f"key {finding.key!r}", lock, 1)
     if claim == "ghosts":
-        return f"No client holds {lock}, but none can acquire it"
+        return f"Stuck lock: no client holds {lock}, but it could not be acquired"
     if claim == "linearizable" and (calls := cited_calls(finding, cluster)):
         *earlier, last = calls
         newest = max((call.token or 0 for call in earlier if call.end < last.index and call.key == last.key), default=0)
@@ -134,10 +140,10 @@ def _of_claim(finding: Finding, view: HistoryView, cluster: Cluster) -> str | No
     return None
 
 
-def _last_answer(finding: Finding, cluster: Cluster) -> str | None:
-    """Return how the call ended that completed a violation."""
-    if not (calls := cited_calls(finding, cluster)):
-        return None
+def _what_happened(finding: Finding, cluster: Cluster) -> str:
+    """Return the checker's own words; for a failed `expect`, how its call ended."""
+    if finding.claim != asserted.CLAIM or not (calls := cited_calls(finding, cluster)):
+        return finding.headline.removeprefix(f"key {finding.key!r}: ")
     call = calls[-1]
     ending = call_words.error(call) if call.outcome == "info" else call_words.outcome(call)
     ended = ending if ending.startswith("raised ") else f'ended with "{ending}"'

@@ -212,7 +212,7 @@ def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> It
         sources = {*node_logs.files(folder), *(source for line in entry.logs for source in line.split("  ")[1:2])}
         files = (file for source, file in node_logs.files(folder, clients=True).items() if source in sources)
         whole = ", ".join(file.relative_to(folder.path).as_posix() for file in files)
-        note = "**Logs** has the kinds of line that were new before the violation."
+        note = "**Logs** is a selection of what was logged up to the violation."
         yield note + f" The whole logs: {escaped(whole)}." * bool(whole) + "\n"
     yield from _failed_checks(results)
     yield "## Versions\n"

@@ -11,8 +11,11 @@ from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.vocabulary import plain
 from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.findings.example import Example
 from fencepost.results.entries import bug_entry, explanation, picture
 from fencepost.results.entries.history_view import HistoryView
+from fencepost.results.stored_results import finding_of
+from fencepost.runs.results import stored_bugs
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.diagnosis import fact_check, proofs
 
@@ -67,10 +70,29 @@ def check_test(result, directory):
             _check(bug_entries.entry_of(failure, directory), folder, cited, title)
 
 
+def check_heading(folder):
+    """Check that the `issue.md` of a run or finding adds only the software, place and faults to a checked sentence."""
+    entry, subject = bug_entry.read(folder.path)[0], folder.subject()
+    heading = folder.issue.read_text().partition("\n")[0]
+    texts = entry.sentence, entry.title, f"{entry.sentence}; {entry.when}"
+    software = "", f"{subject.release}: " if subject else ""
+    assert heading in {f"# {bug_entry.escaped(name + text)}" for name in software for text in texts}
+
+
+def check_finding(run, target):
+    """File each bug of a run as a finding's example, and check its entry and its heading against that run."""
+    for bug in stored_bugs.read(run):
+        Example(bug, run, checker.read(run.history).events).write(target)
+        _check(bug_entry.read(target.path)[0], run, _cited(finding_of(bug.evidence, bug.claim)))
+        check_heading(target)
+
+
 def check_run(folder):
     violations = [finding for _, finding in explanation.in_reading_order(document(folder.results))]
     entries = bug_entry.read(folder.path)
     assert entries
+    assert len({entry.sentence for entry in entries}) == len(entries), "one bug is shown twice"
+    check_heading(folder)
     for entry in entries:
         finding = next(finding for finding in violations if finding.claim == entry.claim)
         violations.remove(finding)

@@ -27,9 +27,12 @@ def check(entry, history, options, wire=()):
 
     Any two grants overlap if the release between them is left out, so the first alone would prove little.
     """
-    if not entry.safety or entry.claim == replica_digests.CLAIM:  # that compares the nodes' states, and no calls
+    if not entry.safety:
         return
-    proof, rules = marked(entry), judging.Rules((entry.claim,), replace(options, evidence=None, coverage={}))
+    # That claim needs the nodes' logs too. If those contradict each other, it cites no call, and must fail without any.
+    is_of_nodes = entry.claim == replica_digests.CLAIM
+    evidence = options.evidence if is_of_nodes else None
+    proof, rules = marked(entry), judging.Rules((entry.claim,), replace(options, evidence=evidence, coverage={}))
     uses = (calls_by_grant(calls, ("release", "renew")) for calls in history.by_key.values())
     own = {call.index for of_key in uses for grant in proof for call in of_key.get(grant, ())}
     for calls in (proof, proof | own):
@@ -37,7 +40,8 @@ def check(entry, history, options, wire=()):
         again = [finding for finding in findings if finding.verdict is checker.Verdict.INVALID]
         cited = {call.index for finding in again for call in finding.operations}
         cited.update(*(finding.details.renewals for finding in again))
-        assert cited.intersection(entry.wrong), f"the calls {sorted(calls)} do not prove: {entry.sentence}"
+        is_proven = again if is_of_nodes and not entry.clients else cited.intersection(entry.wrong)
+        assert is_proven, f"the calls {sorted(calls)} do not prove: {entry.sentence}"
 
 
 def _only(calls, history, options):

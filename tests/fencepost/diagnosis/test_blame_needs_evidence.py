@@ -117,14 +117,19 @@ def test_a_fault_has_its_size(folder):
             check(replace(entry, **changed))
 
 
-def test_the_failing_client_s_calls_on_other_locks_are_shown_from_its_last_answer(folder):
+@pytest.mark.parametrize("is_story", [True, False])
+def test_other_locks_are_shown_in_a_story_and_under_load_from_the_failing_client_s_last_answer(folder, is_story):
+    load = [] if is_story else [grant(3.1 + number / 50, 3, key=f"load{number}") for number in range(9)]
     failed = call(3, 1, "acquire", "info", "third")
     others = grant(1, 1, key="first"), grant(2, 1, key="second"), grant(3.5, 2, key="unrelated")
-    run = history(*others, failed, call(3.7, 1, "acquire thread=2", "info", "unrelated"), call(4, 5, "acquire", "info"))
+    run = history(
+        *others, *load, failed, call(3.7, 1, "acquire thread=2", "info", "unrelated"), call(4, 5, "acquire", "info")
+    )
     finding = replace(citing("asserted", run.operations[-1]), message="the step last expects granted")
     view = HistoryView.of(run.events, Options(promises=PINNED))
     entry = run_entries.entry_of(Recorded(finding, view, (), folder))
-    assert [key in str(entry.steps) for key in ("first", "second", "third", "unrelated")] == [False, True, True, False]
+    shown = [key in str(entry.steps) for key in ("first", "second", "third", "unrelated")]
+    assert shown == [is_story, True, True, is_story]
     assert "step" not in bug_report.title(folder, entry)
 
 

@@ -41,7 +41,7 @@ def test_a_grant_that_dies_with_its_leader_calls_for_a_majority():
     found = diagnosed(*FAILOVER)
     assert (found.name, found.origin) == ("lost grant", 2)
     assert found.when == "n1, the leader, was killed 43 ms after it confirmed; n3 took over"
-    assert found.fix.endswith("a majority has stored it")
+    assert "a majority has stored it" in found.fix
     assert [round(time / 1e9, 3) for time, _ in found.seen] == [0, 5, 5.043, 8, 9]
 
 
@@ -158,8 +158,9 @@ def test_diverged_replicas_name_the_faults_since_they_agreed():
     assert (found.name, found.when, found.cause) == ("replicas diverged", "n2 was killed", "")
 
 
-def test_the_diagram_has_no_lane_for_a_bystander():
-    run = history(*FAILOVER, grant(1, 2, key="other"), fault("client-pause", "client-2", 6, 7))
+def test_the_diagram_has_no_lane_for_the_load_on_other_locks():
+    load = (grant(1 + number / 10, 2, key=f"other{number}") for number in range(9))
+    run = history(*FAILOVER, *load, fault("client-pause", "client-2", 6, 7))
     view = HistoryView.of(run.events, Options(promises=PINNED))
     wire = [Record(0, 4_997_000_000, "request", "client-1", "n1", 1, "PUT")]
     drawn = run_entries.entry_of(Recorded(finding_of(run, "mutual-exclusion", PINNED), view, wire)).diagram

@@ -183,6 +183,18 @@ def test_a_refused_renewal_lacks_no_owner_check():
     assert (found.late_renewal is not None, mistakes.recognize(found)) == (True, None)
 
 
+@pytest.mark.parametrize(("exchange", "may_be_server"), [("SET OK", False), ("POST+/v3/lease/keepalive 200", True)])
+def test_a_late_renewal_is_the_client_s_fault_only_if_its_write_took_effect(exchange, may_be_server):
+    found = blame(EXCLUSION, f"{EXPIRED}; {refused(2)}; {grant(1)}; 0 renew k lease_ms=9000; > 0 {exchange}; 0 ok")
+    assert mistakes.recognize(found).may_be_server is may_be_server
+
+
+@pytest.mark.parametrize(("first", "is_proven"), [("KV/Range", True), ("Lease/LeaseGrant", False)])
+def test_creating_a_lease_is_no_check(first, is_proven):
+    steps = f"0 acquire k lease_ms=9000; > 0 {first}; held 0 KV/Txn; {grant(1)}; delivered 0 KV/Txn; 0 ok"
+    assert mistakes.recognize(blame(EXCLUSION, steps)).is_proven is is_proven
+
+
 def two_holders(key, first, second):
     return f"{first} acquire {key} lease_ms=9000; {first} ok; {second} acquire {key} lease_ms=9000; {second} ok"
 
@@ -323,8 +335,9 @@ def test_a_rerun_in_which_another_client_failed_lends_only_its_place():
 
 
 @pytest.mark.parametrize("recorded", [False, True])
-def test_a_run_without_requests_gets_those_of_its_traced_run(recorded):
+@pytest.mark.parametrize("where", [(), ("DEL in release",)])
+def test_a_run_without_requests_gets_those_of_its_traced_run(recorded, where):
     entry = bug_entry.BugEntry(EXCLUSION, "two holders")
     evidence = bug_entry.Evidence((1,)), bug_entry.Evidence((2,), (5,))
-    traced = replace(entry, where=("DEL in release",), steps=("a fault", "a call [DEL]"), evidence=evidence)
+    traced = replace(entry, where=where, steps=("a fault", "a call [DEL]"), evidence=evidence)
     assert ("[DEL]" in source_line_rerun.with_line(entry, [traced], recorded=recorded).text()) != recorded

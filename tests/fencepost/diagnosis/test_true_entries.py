@@ -3,23 +3,33 @@
 import itertools
 import re
 from dataclasses import replace
+from pathlib import Path
 
 import msgspec
 import pytest
 from rich.console import Console
 
 from checker import History, Options
+from cluster.mutants import MUTANTS
+from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.fuzzing.simulated import short_variants, variants
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS, first_seed, scenarios_for
 from fencepost.results.entries import picture_text
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs import runner
+from fencepost.scenario import load
 from tests.fencepost.diagnosis import checked_entries, fact_check, proofs, recorded_clusters
 from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run
 from tests.sampling import first_quick
 
 SEEDS = range(40)
+#: The scenarios for mutants that no shipped one is aimed at, and that a short search misses.
+DIRECTED = {path.stem: path for path in Path(__file__).with_name("directed").iterdir()}
+#: The mutants that no run can show, each with the reason.
+OUT_OF_REACH = {
+    "changes-too-early": "it needs overlapping membership changes by two leaders, and the nemesis issues one at a time",
+}
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -112,33 +122,27 @@ def test_it_notices_a_line_that_was_not_logged_or_executed_before_the_violation(
         fact_check.check({row: [line]}, run)
 
 
+def failing_run(mutant, store):
+    """Return the directory of the first simulated run that shows a mutant."""
+    aimed = [load(DIRECTED[mutant])] if mutant in DIRECTED else scenarios_for(mutant)
+    if mutant in DIRECTED or mutant in TARGETED_SCENARIOS:
+        plans = (replace(one, place="sim", mutant=mutant, seed=seed) for seed in SEEDS for one in aimed)
+    else:
+        suited = itertools.cycle(filter(short_variants.applies_to, aimed))
+        plans = (variants.variant(replace(next(suited), mutant=mutant), first_seed(mutant, run)) for run in range(200))
+    failing = next(plan for plan in plans if simulate(plan).violated)
+    if mutant in DIRECTED:
+        assert not simulate(replace(failing, mutant=None)).violated
+    return runner.run(failing, store, Console(quiet=True), summary=False).folder
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("mutant", TARGETED_SCENARIOS)
+@pytest.mark.parametrize("mutant", sorted(MUTANTS.keys() - OUT_OF_REACH.keys()))
 def test_the_entries_of_a_mutant_are_true(mutant, tmp_path):
-    plans = (replace(one, place="sim", mutant=mutant, seed=seed) for seed in SEEDS for one in scenarios_for(mutant))
-    failing = next(plan for plan in plans if simulate(plan).violated)
-    checked_entries.check_run(runner.run(failing, tmp_path, Console(quiet=True), summary=False).folder)
+    checked_entries.check_run(failing_run(mutant, tmp_path))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "mutant",
-    [
-        "keys-without-case",
-        "countdown-ended-by-key",
-        "lease-in-16-bits",
-        "short-lease-behind-long",
-        "cuts-behind-appends",
-        "client-asks-its-node",
-        "client-counts-its-wait",
-        "client-mixes-tokens",
-        "client-remembers-refusals",
-        "client-repeats-releases",
-        "client-whole-seconds",
-    ],
-)
-def test_the_entries_of_a_mutant_without_a_scenario_of_its_own_are_true(mutant, tmp_path):
-    suited = itertools.cycle(filter(short_variants.applies_to, scenarios_for(mutant)))
-    plans = (variants.variant(replace(next(suited), mutant=mutant), first_seed(mutant, run)) for run in range(200))
-    failing = next(plan for plan in plans if simulate(plan).violated)
-    checked_entries.check_run(runner.run(failing, tmp_path, Console(quiet=True), summary=False).folder)
+@pytest.mark.parametrize("mutant", ["two-grants-in-flight", "client-silence-is-refusal", "wakes-who-leaves"])
+def test_the_entry_and_the_heading_of_a_finding_are_true(mutant, tmp_path):
+    checked_entries.check_finding(failing_run(mutant, tmp_path / "store"), RunFolder(tmp_path / "finding"))

@@ -54,7 +54,7 @@ def test_a_renewal_after_the_lock_was_lost_is_the_violation_and_is_in_the_diagra
     finding, told = explained(events, wire=wire)[0]
     assert events[finding.data["late_renewal"]].f == "renew"
     assert "renewed k after losing it" in finding.message.splitlines()[0]
-    assert told.headline == "Client 0 renewed k after losing it to client 1"
+    assert told.headline == "Two holders: client 0 renewed k after losing it to client 1"
     assert [step.time for step in told.steps] == [10_000_000, 5_010_000_000, 5_210_000_000]
     assert told.both == (5_210_000_000, 5_500_000_000)
     assert "EXPIRE" in [row.text for row in told.requests.rows]

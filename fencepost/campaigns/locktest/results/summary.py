@@ -29,7 +29,8 @@ LIVE_INTERVAL_S = 0.5
 
 
 def show_confirmed(failure: Failure, console: Console) -> None:
-    place = "".join(f"  {one.file}:{one.line}" for one in (failure.source.frames[:1] if failure.source else ()))
+    blamed = failure.source.frames[:1] if failure.source and failure.source.is_proven else ()
+    place = "".join(f"  {frame.file}:{frame.line}" for frame in blamed)
     room = max(WIDTH - 5 - len(place), WIDTH // 2)
     kind = failure.kind if failure.diagnosis is None else failure.diagnosis.name
     what = textwrap.shorten(f"{plain(kind)}: {bug_entries.when(failure)}", room, placeholder=" ...")

@@ -72,7 +72,9 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
     )
     if has_other_fix or cluster.elections(write.index, wrong.end)[1:]:
         return found
-    return replace(found, fix=_majority_first(write), docs=UNREPLICATED)
+    # Without a cut, a majority may have had the write, and its new leader may have lacked it or not yet applied it.
+    fix = _majority_first(write) + ", and let no node serve without it" * (not was_being_cut)
+    return replace(found, fix=fix, docs=UNREPLICATED)
 
 
 def undone_by_returning_node(incident: Incident) -> Diagnosis | None:
@@ -96,7 +98,7 @@ def undone_by_returning_node(incident: Incident) -> Diagnosis | None:
     return replace(
         lost(incident, write),
         when=f"{wording.when(faults, cluster)}, and returned after the {_noun(write)}",
-        cause=f"{cluster.named(node)} had missed the {_noun(write)}, and its older state prevailed after its return",
+        cause=f"{cluster.named(node)} had missed the {_noun(write)}, and the wrong answer followed its return",
     )
 
 
@@ -114,8 +116,8 @@ def forgotten_grant(incident: Incident) -> Diagnosis | None:
     if _may_have_diverged(incident) or controls.is_lost_without(incident, suspects):
         return found
     if cluster.all_restarted(incident.faults) and _has_lease(incident) and not controls.outlived(incident, suspects):
-        fix = "store a grant on disk before confirming it, and restore it with its lease at a restart"
-        return replace(found, cause="the lock did not survive the restart of all nodes", fix=fix)
+        fix = "store a grant on disk before confirming it, and restore it with its lease before serving"
+        return replace(found, cause="the lock was missing after the restart of all nodes", fix=fix)
     return found
 
 

@@ -34,7 +34,7 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
         f"{cluster.named(node)} {did} while it was cut off",
         wording.when(faults, cluster),
         cause=f"{cluster.named(node)} answered from its own state, although it could reach no majority",
-        fix="confirm a change only after a majority has stored it" if writes else fix,
+        fix="confirm a change only after a majority has stored it" if writes and call.f != "renew" else fix,
         docs=UNREPLICATED if writes else "",
         origin=call.index,
         alone=(call.index, node) if call.outcome == "ok" else None,

@@ -33,8 +33,8 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
         f"{cluster.named(wording.wrong_server(agreed, wrong, cluster))} granted token {wrong.token} {again}",
         wording.when(faults, cluster),
         calls=(agreed.index, highest.index, repeated.index, wrong.index),
-        cause="the token counter did not survive the restart of all nodes" * began_again,
-        fix="store the counter on disk before confirming a grant, and keep it in snapshots" * began_again,
+        cause="the tokens began again after the restart of all nodes" * began_again,
+        fix="keep the counter on disk and in snapshots, and restore it before granting a lock" * began_again,
         docs="mistakes#a-lost-token-counter" * began_again,
         origin=repeated.index,
     )

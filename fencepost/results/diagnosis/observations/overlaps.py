@@ -22,9 +22,7 @@ _HEED_REFUSAL = "raise, or keep waiting, when the server refuses the lock"
 
 def observe(blame: Blame) -> Observation | None:
     if (grant := blame.short_lease) is not None and not blame.interventions:
-        return Observation(
-            f"the lease of {blame.named(grant)} ended in its last second, although no call had changed it"
-        )
+        return Observation(f"less than a second was left of the lease of {blame.named(grant)}")
     if blame.overlap is None:
         return None
     holder, rival = blame.overlap

@@ -12,7 +12,7 @@ from fencepost.results.diagnosis.blame import Blame
 from fencepost.results.diagnosis.clusters.cluster import restarts
 from fencepost.results.diagnosis.observations.observation import Observation
 
-_DURABLE = "the lock did not survive the restart: store it durably before confirming it, and restore its lease"
+_DURABLE = "if the restart lost the lock, store it durably before confirming it, and restore its lease"
 
 
 def observe(blame: Blame) -> Observation | None:

@@ -31,7 +31,7 @@ def _cancelled(blame: Blame, asked: Operation) -> Observation | None:
             return Observation(
                 f"no acquire succeeded after {blame.named(call)} was cancelled",
                 hint if call.f == "acquire" else f"shield the {call.f} from cancellation",
-                Culprit(call, why="which left the lock held"),
+                Culprit(call),
             )
     return None
 
@@ -68,9 +68,9 @@ def _last_try(blame: Blame, waiter: Operation, free: int) -> Record | None:
 def _wake_up_hint(blame: Blame, last_try: Record) -> str:
     release = blame.last_release
     if release is None or release.outcome != "ok":
-        return "an expiry wakes no waiter: try again when the holder's lease ends"
+        return "if an expiry wakes no waiter, try again when the holder's lease ends"
     if (blame.arrival(last_try) or 0) > start_of(release):
-        return "the release came before the waiter listened for it: try again after subscribing"
+        return "if the release came before the waiter listened for it, try again after subscribing"
     return ""
 
 
@@ -86,7 +86,7 @@ def _left_behind(blame: Blame, asked: Operation) -> Observation | None:
     seen = f"{blame.named(call)} had got as far as {', '.join(written)}, and {ending(call)}"
     hint = "an acquire that fails must undo what it may have written, and retry that until it succeeds"
     if expiries := sorted(_expiry_labels(blame, call) - written.keys()):
-        seen += f"; {expiries[0]} was not executed"
+        seen += f"; {expiries[0]} was not confirmed"
         hint = "set the expiry in the step that takes the lock"
     elif call.reason is Reason.STAGED:
         hint = "what a killed client leaves half written must expire, or be taken over"

@@ -15,7 +15,7 @@ _KINDS = (
     "|unexpected exception|unnoticed loss|wrong answer|crashed process|lost (?:grant|release|renewal|lock)"
     "|lease did not end|lease ended early|partial outage|replicas diverged|served without a majority|token went back"
     "|not linearizable|stale read|node did not rejoin|stalled service|unexpected result|success without a majority"
-    "|nodes disagree|waiter overtaken|logged error"
+    "|nodes disagree|waiter overtaken|logged error|missing token|invalid state"
 )
 
 
@@ -214,8 +214,9 @@ def _stale_read(run, node):
     return run.node(read) == node and max(tokens) > run.token(read)
 
 
-def _was_settled(run, client, noun, time, token):
-    endings = (run.settled[call] for call in run.made(noun, client) if run.last(call)["type"] in ("info", "invoke"))
+def _was_settled(run, client, noun, called, time, token):
+    calls = (call for call in run.made(noun, client) if lasts(called, run.start_s(call)))
+    endings = (run.settled[call] for call in calls if run.last(call)["type"] in ("info", "invoke"))
     return any(
         ending[:2] == ("ok", int(token)) and lasts(time, ending[2]) if token else ending[0] == "fail"
         for ending in endings
@@ -299,10 +300,12 @@ CLAUSES = {
     ),
     "{client}'s renewal for {time} was confirmed, but {time} later its lock was gone": _lost_renewal,
     r"{client} waited (\S+) s for the lock, and then kept it for at most (\S+) s of its lease of {time}": _spent_wait,
-    "the lease of {client}'s acquire": lambda run, client: run.grants(client),
-    "ended in its last second, although no call had changed it": that(
-        lambda run, grant: _ended_early(run, grant, 1) and not run.uses(grant, "renew")
-    ),
+    "less than a second was left of the lease of {client}'s acquire": lambda run, client: [
+        grant for grant in run.grants(client) if _ended_early(run, grant, 1) and not run.uses(grant, "renew")
+    ],
+    "{client} acquired the lock without a fencing token": lambda run, client: [
+        grant for grant in run.grants(client, run.cited) if run.token(grant) is None
+    ],
     "a second release of the same lock: frees the lock of the client that now holds it:"
     " TWO CLIENTS HOLD IT": lambda run: losses(run) and any(run.uses(grant, "release")[1:] for grant in run.grants()),
     "whose lease began before the wait": that(_ended_early),
@@ -333,13 +336,11 @@ CLAUSES = {
     "no acquire succeeded after {client}'s {call} was cancelled": lambda run, *name: any(
         _is_last_word(run, call) for call in _was_cancelled(run, *name)
     ),
-    "which left the lock held": that(_is_last_word),
     r"(\S+) crashed(?: after logging)?: (.+)": _crashed,
     r"(\S+) ((?:exited with|was terminated by) .+|is dead)": _crashed,
     # One call
-    r"the nodes' log shows that {client}'s {call} (?:had no effect|took effect by {time}, with token (\d+))": (
-        _was_settled
-    ),
+    r"the nodes' log shows that {client}'s {call}, called at {time},"
+    r" (?:had no effect|took effect by {time}, with token (\d+))": (_was_settled),
     "(?:answered |did the last I/O of |was the last line of )?{client}'s {call}( of another lock)?": _named,
     "did the last I/O of {client}'s (release in a forked child)": _of_process,
     "was cancelled in {client}'s {call}": _was_cancelled,
@@ -354,7 +355,7 @@ CLAUSES = {
     "raised after {time}$": that(
         lambda run, call, length: _raised(run, call, "raised") and lasts(length, run.took_s(call))
     ),
-    r"(?:the last error: )?(raised .+?)(?=, after .* got the reply|; \S+ was not executed|$)": that(_raised),
+    r"(?:the last error: )?(raised .+?)(?=, after .* got the reply|; \S+ was not confirmed|$)": that(_raised),
     r"it got an error \((.+)\)": that(_raised),
     "had not returned": that(lambda run, call: _raised(run, call, "no answer")),
     "(gave up)": that(_raised),

@@ -278,7 +278,7 @@ CLAUSES = {
         _hit(run, nodes, "client-clock") == run.earlier_faults != []
     ),
     "the lease followed a node's wall clock, whose shift was the nodes' only fault until then": _only_clocks,
-    "the (?:lock|token counter) did not survive the restart of all nodes": lambda run: (
+    "the (?:lock was missing|tokens began again) after the restart of all nodes": lambda run: (
         sum(bool(_restarts(run, node)) for node in run.names) == run.size
     ),
     # Elections and outages
@@ -338,7 +338,7 @@ CLAUSES = {
         )
     ),
     "the lock was granted to {client} although the cluster still had {client}'s grant": _granted_beside,
-    "{node} had missed the {call}, and its older state prevailed after its return": _missed,
+    "{node} had missed the {call}, and the wrong answer followed its return": _missed,
     "returned after the {call}": lambda run, noun: _missed(run, None, noun),
     "{node}(, after its restart,)? answered as if {client}'s {call} had not happened": _contradicted,
     "the state of {node}() lacks {client}'s {call}": _contradicted,
@@ -349,5 +349,13 @@ CLAUSES = {
     r"((?:entry \d+|broken invariant): .+)": _is_verdict,
     r"((?:key '\w+'|all keys together)[:,] .+)": _is_verdict,
     r"lock (\w+): (.+)": lambda run, key, text: f"key '{key}': {text}" in run.verdicts,
-    r"no client holds lock (\w+), but none can acquire it": lambda run, key: f"'{key}'" in run.verdicts,
+    r"no client holds lock (\S+), but it could not be acquired": lambda run, key: (
+        f"'{key}'" in run.verdicts and key == run.key and not run.is_ok(run.cited[-1])
+    ),
+    r"(log entry \d+ is .+), but its client was told that the call had no effect": lambda run, text: (
+        _is_verdict(run, text) and run.last(run.cited[-1])["type"] == "fail"
+    ),
+    r"(token (\d+) was (?:granted|released), but no node has applied that \w+)": lambda run, text, token: (
+        _is_verdict(run, text) and int(token) in (run.token(run.cited[-1]), run.asked(run.cited[-1], "token"))
+    ),
 }

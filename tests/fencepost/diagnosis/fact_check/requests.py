@@ -158,7 +158,7 @@ CLAUSES = {
     ],
     "went on after {request} was refused": that(_was_refused),
     r"went on after (\w+) returned False": lambda run, name: any(stack[0][2] == name for *_, stack in run.traces),
-    "(?:removed|tried to remove) another client's lock file": lambda run: any(
+    "removed another client's lock file": lambda run: any(
         _removers(run) - {f"client-{run.client(grant)}"} for grant in run.grants(among=run.cited)
     ),
     "which succeeded while another acquire held the lock": that(is_between_grants),
@@ -187,7 +187,7 @@ CLAUSES = {
     "had got as far as (.+?)(?=, and )": that(
         lambda run, call, names: all(_was_executed(run, call, name) for name in names.split(", "))
     ),
-    "{request} was not executed": that(lambda run, call, name: not _was_executed(run, call, name)),
+    "{request} was not confirmed": that(lambda run, call, name: not _was_executed(run, call, name)),
     "its lease of {time} was created {time} earlier, and never renewed": that(_lease_aged),
     "whose lease expired during the wait": that(_lease_aged),
     r"sent (\d+) more requests after its time limit": that(

@@ -2,6 +2,7 @@
 
 import pytest
 
+from fencepost.campaigns.locktest.results.bug_entries import entry_of
 from tests.sampling import first_quick
 
 
@@ -46,6 +47,11 @@ def test_one_bug_is_one_entry_at_its_line(name, claim, function, evidence, resul
     (failure,) = (one for one in result_of(name).failures if name != "redis_py_498" or not one.mistake)
     source = failure.source
     assert (failure.claim, source.frames[0].function, evidence in source.did) == (claim, function, True)
+
+
+def test_a_removal_without_a_recorded_result_is_not_blamed(result_of):
+    entry = entry_of(result_of("portalocker_115").failures[0])
+    assert (entry.where, entry.at_fault, entry.hint, bool(entry.seen)) == ((), "", "", True)
 
 
 def test_an_unlimited_wait_that_gives_up_has_not_held(result_of):
