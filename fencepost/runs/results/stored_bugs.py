@@ -83,7 +83,7 @@ def _with_example(bug: Bug) -> Bug:
 
 def _describes(entry: bug_entry.BugEntry, bug: Bug) -> bool:
     cited = (violations.cited(part.evidence) for part in bug.parts if part.claim == entry.claim)
-    return any(not (calls and entry.cited) or not calls.isdisjoint(entry.cited) for calls in cited)
+    return any(not entry.cited or not calls.isdisjoint(entry.cited) for calls in cited)
 
 
 def _violations(folder: RunFolder, results: Mapping[str, Any]) -> Iterator[Bug]:

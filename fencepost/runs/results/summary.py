@@ -28,6 +28,7 @@ from fencepost.runs.results.outcome import Outcome
 def of(outcome: Outcome, *, verbose: bool = False) -> Summary:
     """Return the summary. With `verbose`, it has the table of all checks."""
     bugs = stored_bugs.read(outcome.folder, outcome.to_dict())
+    sequels = [bug for bug in bugs if any(_may_follow(bug, other) for other in bugs)]
     text = list(outcome.steps)
     if verbose and outcome.results is not None:
         text += (
@@ -42,8 +43,8 @@ def of(outcome: Outcome, *, verbose: bool = False) -> Summary:
         outcome.extent,
         facts=list(_tested(outcome)),
         text=text,
-        bugs=[bug.with_id() for bug in bugs],
-        rows=[*_checks(outcome, bugs), *_ending(outcome)],
+        bugs=[bug.with_id() for bug in bugs if bug not in sequels],
+        rows=[*_sequels(sequels), *_checks(outcome, bugs), *_ending(outcome)],
         footer=list(_footer(outcome, verbose)),
     )
 
@@ -72,6 +73,19 @@ def _tested(outcome: Outcome) -> Iterator[Row]:
     server = outcome.folder.section("system").get("version")
     if outcome.scenario.library is not None and server and server != subject.label:
         yield "Server", str(server)
+
+
+def _may_follow(bug: Bug, other: Bug) -> bool:
+    """Return whether a bug has no proof of its own, and may be the other's aftermath. See `first_violations`."""
+    if bug.entry.steps or not other.entry.steps:
+        return False
+    return bug.claim in other.entry.covers or (bug.entry.safety and other.entry.safety)
+
+
+def _sequels(bugs: Sequence[Bug]) -> Iterator[Row]:
+    if bugs:
+        listed = ", ".join(f"{vocabulary.check(bug.claim)} ({bug.id})" for bug in bugs)
+        yield "Also", f"violations that may have the same cause: {listed}"
 
 
 def _checks(outcome: Outcome, bugs: Sequence[Bug]) -> Iterator[Row]:

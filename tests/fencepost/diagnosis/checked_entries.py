@@ -91,7 +91,6 @@ def check_run(folder):
     violations = [finding for _, finding in explanation.in_reading_order(document(folder.results))]
     entries = bug_entry.read(folder.path)
     assert entries
-    assert len({entry.sentence for entry in entries}) == len(entries), "one bug is shown twice"
     check_heading(folder)
     for entry in entries:
         finding = next(finding for finding in violations if finding.claim == entry.claim)

@@ -15,9 +15,11 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.fuzzing.simulated import short_variants, variants
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS, first_seed, scenarios_for
+from fencepost.output import terminal
 from fencepost.results.entries import picture_text
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs import runner
+from fencepost.runs.results import stored_bugs, summary
 from fencepost.scenario import load
 from tests.fencepost.diagnosis import checked_entries, fact_check, proofs, recorded_clusters
 from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run
@@ -123,7 +125,7 @@ def test_it_notices_a_line_that_was_not_logged_or_executed_before_the_violation(
 
 
 def failing_run(mutant, store):
-    """Return the directory of the first simulated run that shows a mutant."""
+    """Return the outcome of the first simulated run that shows a mutant."""
     aimed = [load(DIRECTED[mutant])] if mutant in DIRECTED else scenarios_for(mutant)
     if mutant in DIRECTED or mutant in TARGETED_SCENARIOS:
         plans = (replace(one, place="sim", mutant=mutant, seed=seed) for seed in SEEDS for one in aimed)
@@ -133,16 +135,21 @@ def failing_run(mutant, store):
     failing = next(plan for plan in plans if simulate(plan).violated)
     if mutant in DIRECTED:
         assert not simulate(replace(failing, mutant=None)).violated
-    return runner.run(failing, store, Console(quiet=True), summary=False).folder
+    return runner.run(failing, store, Console(quiet=True), summary=False)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", sorted(MUTANTS.keys() - OUT_OF_REACH.keys()))
 def test_the_entries_of_a_mutant_are_true(mutant, tmp_path):
-    checked_entries.check_run(failing_run(mutant, tmp_path))
+    outcome = failing_run(mutant, tmp_path)
+    checked_entries.check_run(outcome.folder)
+    shown = summary.of(outcome)
+    unsafe = [bug.entry for bug in shown.bugs if bug.entry.safety]
+    assert all(entry.steps for entry in unsafe[1:]), "a violation without a proof is shown as a further bug"
+    assert all(bug.id in "".join(terminal.lines(shown)) for bug in stored_bugs.read(outcome.folder))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", ["two-grants-in-flight", "client-silence-is-refusal", "wakes-who-leaves"])
 def test_the_entry_and_the_heading_of_a_finding_are_true(mutant, tmp_path):
-    checked_entries.check_finding(failing_run(mutant, tmp_path / "store"), RunFolder(tmp_path / "finding"))
+    checked_entries.check_finding(failing_run(mutant, tmp_path / "store").folder, RunFolder(tmp_path / "finding"))
