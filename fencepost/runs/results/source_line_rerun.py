@@ -142,6 +142,9 @@ def _explained(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool) -
 
 
 def _steps_with_requests(entry: BugEntry) -> list[str]:
-    """Return the lines of a rerun's `Seen` that have requests, under a heading."""
-    steps = [step for step, evidence in zip(entry.marked_steps, entry.evidence, strict=True) if evidence.requests]
-    return ["a second run failed too, and recorded [request -> reply]:", *steps] if steps else []
+    """Return a rerun's requests under a heading, with its faults and leaders, which may be on other nodes."""
+    if not any(evidence.requests for evidence in entry.evidence):
+        return []
+    lines = zip(entry.marked_steps, entry.evidence, strict=True)
+    steps = (step for step, evidence in lines if evidence.requests or not evidence.context)
+    return ["a second run failed too, and recorded [request -> reply]:", *steps]
