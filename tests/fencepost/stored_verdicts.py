@@ -16,7 +16,7 @@ from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.runs.store import index
 from tests.fencepost.typed import fencepost
 
-_CLAIM_ROW = re.compile(r'<th scope="row">([\w-]+)(?:<br>.*?)?</th>\s*<td><span class="chip ([a-z ]+)">')
+_CLAIM_ROW = re.compile(r'<th scope="row">.*?<code>([\w-]+)</code>.*?</th>\s*<td><span class="chip ([a-z ]+)">')
 
 
 def runs(store):
