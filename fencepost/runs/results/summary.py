@@ -20,6 +20,7 @@ from fencepost.output.summary import Summary
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import Row
 from fencepost.results.gap import Kind
+from fencepost.results.stored_results import finding_of
 from fencepost.runs.provenance import code_copy
 from fencepost.runs.results import analysis, stored_bugs
 from fencepost.runs.results.outcome import Outcome
@@ -79,7 +80,9 @@ def _may_follow(bug: Bug, other: Bug) -> bool:
     """Return whether a bug has no proof of its own, and may be the other's aftermath. See `first_violations`."""
     if bug.entry.steps or not other.entry.steps:
         return False
-    return bug.claim in other.entry.covers or (bug.entry.safety and other.entry.safety)
+    key = finding_of(bug.evidence).key
+    is_related = bug.entry.safety or (key is not None and key == finding_of(other.evidence).key)
+    return bug.claim in other.entry.covers or (is_related and other.entry.safety)
 
 
 def _sequels(bugs: Sequence[Bug]) -> Iterator[Row]:
