@@ -25,7 +25,7 @@ nav:
       - guides/ssh.md
       - guides/dask.md
       - guides/violations.md
-      - guides/mistakes.md
+      - reference/mistakes.md
       - guides/reproduce.md
       - guides/ci.md
       - guides/audits.md

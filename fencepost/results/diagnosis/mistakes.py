@@ -1,4 +1,4 @@
-"""Recognizes well-known mistakes in the evidence of a violation. Each has a section in `docs/guides/mistakes.md`.
+"""Recognizes well-known mistakes in the evidence of a violation. Each has a section in `docs/reference/mistakes.md`.
 
 A rule returns one sentence on what was seen, or None. A fault alone is no evidence: the requests and answers must
 show the mistake, and the violation must be one that it can cause.

@@ -102,7 +102,7 @@ def test_only_a_write_can_be_retried_blindly(label, is_retry):
 
 
 def test_every_mistake_has_a_section_in_the_manual():
-    headings = re.findall("^## (.*)", (DOCS / "guides/mistakes.md").read_text(), re.MULTILINE)
+    headings = re.findall("^## (.*)", (DOCS / "reference/mistakes.md").read_text(), re.MULTILINE)
     rules = "".join(file.read_text() for file in Path(clusters.__file__).parent.glob("*.py"))
     linked = {*(Mistake(name, "").page for name in mistakes.RULES), *re.findall(r"mistakes#[\w-]+", rules)}
     assert {f"mistakes#{heading.lower().replace(' ', '-')}" for heading in headings} == linked

@@ -12,7 +12,7 @@ from fencepost.output import html
 from fencepost.results.lock_test import LockTestResult
 from fencepost.runs.results import stored_bugs
 
-_MISTAKES = Path(__file__).parents[3] / "docs/guides/mistakes.md"
+_MISTAKES = Path(__file__).parents[3] / "docs/reference/mistakes.md"
 
 
 def render(result: LockTestResult, directory: Path) -> str:
