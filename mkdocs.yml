@@ -12,9 +12,10 @@ nav:
   - index.md
   - Tutorials:
       - start/install.md
-      - start/tutorial-scenario.md
       - start/tutorial-service.md
       - start/tutorial-story.md
+      - start/tutorial-scenario.md
+      - start/tutorial-audit.md
       - start/tutorial-library.md
   - How-to guides:
       - guides/test.md
@@ -25,7 +26,6 @@ nav:
       - guides/ssh.md
       - guides/dask.md
       - guides/violations.md
-      - reference/mistakes.md
       - guides/reproduce.md
       - guides/ci.md
       - guides/audits.md
@@ -38,12 +38,13 @@ nav:
       - explanation/verdicts.md
       - explanation/chances.md
       - explanation/limits.md
-      - findings.md
   - Reference:
       - reference/commands.md
       - reference/cases.md
       - reference/checks.md
+      - reference/mistakes.md
       - reference/libraries.md
+      - reference/protocol.md
       - reference/compose.md
       - reference/systems.md
       - reference/python.md
@@ -53,16 +54,21 @@ nav:
       - reference/stories.md
       - reference/suites.md
       - reference/histories.md
+      - reference/recordings.md
       - reference/report.md
+      - reference/evidence.md
       - reference/servers.md
       - reference/places.md
+      - reference/hosts.md
       - reference/messages.md
       - reference/glossary.md
+  - Results:
+      - findings.md
+      - internals/triggers.md
+      - figures.md
   - For contributors:
       - internals/architecture.md
       - internals/checker.md
       - internals/mechanisms.md
       - internals/lockd.md
       - internals/simulation.md
-      - internals/triggers.md
-      - figures.md

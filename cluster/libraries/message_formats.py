@@ -76,7 +76,7 @@ class JsonProtocol:
 
 
 class LineProtocol:
-    """The line-based protocol for clients in other languages (`fencepost docs programs`).
+    """The line-based protocol for clients in other languages (`fencepost docs protocol`).
 
     Only one call is open at a time. `calls` names the calls that the client program supports.
     """

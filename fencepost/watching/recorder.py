@@ -4,7 +4,7 @@
 - A line is one append, so threads, signal handlers and finalisers can write at any time, and it survives `kill -9`.
 - An I/O error stops the recording. An exception from a signal handler belongs to the program and is propagated.
 
-`checker.recordings.watch_reader` reads the files; `docs/guides/watch.md` describes the format.
+`checker.recordings.watch_reader` reads the files; `docs/reference/recordings.md` describes the format.
 """
 
 from __future__ import annotations

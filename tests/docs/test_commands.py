@@ -1,7 +1,7 @@
 """Every command in the manual runs as written in an empty directory, and those of the README in a clone.
 
 Commands are in `sh` blocks. A block with a condition (`sh on hosts`) needs something that a test lacks, so it is only
-parsed.
+parsed. The tutorial's chapters share one directory.
 """
 
 from __future__ import annotations
@@ -32,20 +32,19 @@ PAGES = [*OUTSIDE_THE_MANUAL, *MANUAL]
 COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.split()[:1] == ["sh"]]
 #: These also run in `make test`; the others take minutes.
 QUICK = {"check.md", "logs.md"}
-#: These run from an installed wheel of the last commit, which shows that it has all the files that they need.
-FROM_A_WHEEL = {"tutorial-story.md"}
+CHAPTERS = [DOCS / "start" / f"tutorial-{name}.md" for name in ("service", "story", "scenario", "audit")]
 
 OTHER_PROGRAMS = {
     "cp",
     "dask",
     "docker",
-    "grep",
     "echo",
     "env",
     "export",
     "git",
     "pip",
     "pipx",
+    "sed",
     "ssh",
     "ssh-copy-id",
     "ssh-keygen",
@@ -67,10 +66,10 @@ def prepare(page: Path) -> None:
     if page not in MANUAL:
         Path(".venv").symlink_to(Path(sys.executable).parents[1])
     for block in all_blocks(page):
-        if name := re.match(r"(?:name|suite): (\S+)$", block.text, re.MULTILINE):
-            Path(f"{name[1]}.yaml").write_text(block.text)
-        elif block.info == "yaml hosts":
+        if block.info == "yaml hosts":
             Path("lab.yaml").write_text(block.text)
+        elif name := re.match(r"(?:name|suite): (\S+)$", block.text, re.MULTILINE):
+            Path(f"{name[1]}.yaml").write_text(block.text)
 
 
 def understand(line: str) -> None:
@@ -137,7 +136,7 @@ def runnable(page: Path) -> list[str]:
 
 
 def save(block: Block) -> None:
-    """Write a `python FILE` block. A later block replaces the end of the file, from the line that it starts with."""
+    """Write a `LANGUAGE FILE` block. A later one replaces the end of the file, from the line that it starts with."""
     file = Path(block.info.split()[1])
     kept = file.read_text()[: file.read_text().index(block.text.partition("\n")[0])] if file.exists() else ""
     file.write_text(kept + block.text)
@@ -146,7 +145,7 @@ def save(block: Block) -> None:
 def exit_codes(line: str) -> set[int]:
     if stated := re.search(r"# exits with (\d+)", line):
         return {int(stated[1])}
-    return {0, 1} if re.match(r"(env \S+ )?\S*fencepost (?!audit|try)", line) else {0}
+    return {0, 1} if re.match(r"(env \S+ )?\S*fencepost (?!audit|try|new|validate)", line) else {0}
 
 
 def marks(page: Path) -> list[pytest.MarkDecorator]:
@@ -160,19 +159,30 @@ def marks(page: Path) -> list[pytest.MarkDecorator]:
 
 @pytest.mark.parametrize(
     "page",
-    [pytest.param(page, id=page.stem, marks=marks(page)) for page in PAGES if any(runnable(page))],
+    [pytest.param(page, id=page.stem, marks=marks(page)) for page in PAGES if runnable(page) and page not in CHAPTERS],
 )
 @pytest.mark.timeout(1800)
-def test_every_command_runs(
-    page: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Many examples show a violation, but none may end without a verdict or with too little coverage."""
-    if page.name in FROM_A_WHEEL:
-        monkeypatch.setenv("PATH", str(wheel(tmp_path_factory.mktemp("installed"))), prepend=":")
-        monkeypatch.delenv("PYTHONPATH", raising=False)
+def test_every_command_runs(page: Path) -> None:
+    follow(page)
+
+
+@pytest.mark.slow
+@pytest.mark.release
+@pytest.mark.containers
+@pytest.mark.timeout(1800)
+def test_the_chapters_run_in_order(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    """They use a wheel of the last commit, which shows that it has all the files that they need."""
+    monkeypatch.setenv("PATH", str(wheel(tmp_path_factory.mktemp("installed"))), prepend=":")
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    for chapter in CHAPTERS:
+        follow(chapter)
+
+
+def follow(page: Path) -> None:
+    """Run the page's commands. Many show a violation, but none may end without a verdict or test too little."""
     prepare(page)
     for block in all_blocks(page):
-        if re.fullmatch(r"python \w+\.py", block.info):
+        if re.fullmatch(r"python \w+\.py|dockerfile Dockerfile", block.info):
             save(block)
         for line in commands_in(block):
             done = subprocess.run(line, shell=True, capture_output=True, text=True, check=False)
@@ -193,10 +203,9 @@ def links(page: Path) -> set[Path]:
     return {page.parent / target for target in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text(encoding="utf-8"))}
 
 
-def test_the_readme_shows_its_scenarios_as_they_are_stored() -> None:
+def test_the_readme_shows_its_scenario_as_it_is_stored() -> None:
     shown = [block.text for block in all_blocks(ROOT / "README.md") if block.info.startswith("yaml")]
-    files = "workloads/stories/split-brain.yaml", "bench/releases/pysyncobj/pysyncobj-202.yaml"
-    assert shown == [(ROOT / file).read_text(encoding="utf-8") for file in files]
+    assert shown == [(ROOT / "workloads/stories/split-brain.yaml").read_text(encoding="utf-8")]
 
 
 def test_the_index_links_every_page() -> None:
@@ -236,7 +245,7 @@ def test_the_docs_command_shows_one_section() -> None:
 def test_released_and_printed_page_names_exist() -> None:
     released = """architecture audits checker ci clusters faults figures findings glossary histories index install
         libraries lockd logs mistakes places programs pytest python reproduce scenarios servers simulation ssh suites
-        systems test triggers tutorial-library tutorial-service violations watch"""
+        systems test triggers tutorial-library tutorial-scenario tutorial-service tutorial-story violations watch"""
     names = set(released.split())
     for package in ("checker", "cluster", "fencepost", "nemesis", "workloads"):
         for file in (*(ROOT / package).rglob("*.py"), *(ROOT / package).rglob("*.txt")):
@@ -244,11 +253,11 @@ def test_released_and_printed_page_names_exist() -> None:
     assert names <= {page.stem for page in MANUAL}
 
 
-@pytest.mark.parametrize(("pages", "words_max"), [("start/tutorial-*.md", 1200), ("guides/*.md", 1500)])
-def test_each_tutorial_and_guide_can_be_read_in_one_sitting(pages: str, words_max: int) -> None:
+@pytest.mark.parametrize("pages", ["start/tutorial-*.md", "guides/*.md"])
+def test_each_tutorial_and_guide_can_be_read_in_one_sitting(pages: str) -> None:
     """Shorten a page by leaving out a topic, or by moving it to the reference, which has no limit."""
     words = {page.name: len(page.read_text(encoding="utf-8").split()) for page in DOCS.glob(pages)}
-    assert max(words.values()) <= words_max, words
+    assert max(words.values()) <= 600, words
 
 
 def test_copying_the_examples_keeps_the_readers_changes() -> None:

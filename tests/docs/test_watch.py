@@ -15,6 +15,7 @@ from fencepost.watching.recorder import VARIABLE
 from tests.docs.markdown import DOCS, blocks, first_column
 
 PAGE, LOGS = DOCS / "guides/watch.md", DOCS / "guides/logs.md"
+REFERENCE = DOCS / "reference/recordings.md"
 #: The lock kept its promise, and one process worked on all the same.
 EXAMPLE = {"alone": "invalid", "mutual-exclusion": "valid"}
 
@@ -43,7 +44,7 @@ def test_the_text_example_is_the_tested_field_map() -> None:
 
 
 def test_tables_are_complete() -> None:
-    assert first_column(LOGS, "The field map") == list(field_map.FIELDS)
-    assert first_column(LOGS, "Events") == list(EVENTS)
+    assert first_column(REFERENCE, "The field map") == list(field_map.FIELDS)
+    assert first_column(REFERENCE, "Events") == list(EVENTS)
     assert first_column(LOGS, "Shipped field maps") == list(field_map.SHIPPED)
-    assert sorted(first_column(PAGE, "What is checked")) == sorted(CLAIMS)
+    assert sorted(first_column(REFERENCE, "What is checked")) == sorted(CLAIMS)

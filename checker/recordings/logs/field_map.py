@@ -149,7 +149,7 @@ class Wildcard:
 class FieldMap:
     """A field map: which fields of a log line give its time, event, lock and process.
 
-    `events` has the rules that the field `event` is matched against. `docs/guides/logs.md` describes every field.
+    `events` has the rules that the field `event` is matched against. `fencepost docs recordings` lists all fields.
     """
 
     time: str

@@ -131,9 +131,9 @@ def test_the_command_line_may_say_which_hosts_or_that_none_are_needed(tmp_path: 
 def test_the_page_names_every_field_and_shows_a_file_that_is_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    page = DOCS / "guides/ssh.md"
+    page = DOCS / "reference/hosts.md"
     assert sorted(first_column(page, "The hosts file")) == sorted({*hosts_file.FIELDS, *hosts_file.HOST_FIELDS})
-    least, more = blocks(page, "yaml hosts")
+    least, more = blocks(DOCS / "guides/ssh.md", "yaml hosts") + blocks(page, "yaml hosts")
     assert [str(host) for host in load(tmp_path, least.text)] == [f"admin@10.0.0.{number}" for number in range(11, 14)]
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / ".ssh").mkdir()
