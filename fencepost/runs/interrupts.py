@@ -27,6 +27,8 @@ from fencepost.basics.exits import Exit
 SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
 #: Why a run stopped itself at the time that its caller gave.
 TIME_WAS_UP = "the time was up"
+#: Why a run stopped whose caller needs only its story's own calls.
+STORY_WAS_PLAYED = "the story has had its chance"
 
 logger = logging.getLogger(__name__)
 

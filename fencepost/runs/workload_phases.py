@@ -20,7 +20,7 @@ from cluster.places.base import Capability, EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
 from fencepost.runs import early_end, final_phase, place_health, quorum_recovery, step_triggers
-from fencepost.runs.interrupts import TIME_WAS_UP, Interrupts
+from fencepost.runs.interrupts import STORY_WAS_PLAYED, TIME_WAS_UP, Interrupts
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.stories.director import Director
 from fencepost.runs.stories.narrator import Narrator
@@ -300,7 +300,7 @@ class RecordedPhases:
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
         if self._is_overdue:
             cut[CUT_SHORT] = f"the final calls did not finish within {final_budget_s(self._scenario):.0f} s"
-        elif self._interrupts.enough not in (None, TIME_WAS_UP):
+        elif self._interrupts.enough not in (None, TIME_WAS_UP, STORY_WAS_PLAYED):
             cut[CUT_SHORT] = "the run stopped early at a violation that its whole history does not show; run it again"
         sizes = {"clients": len(self._clients.all_threads), "nodes": len(self._place.nodes)} if name == "main" else {}
         self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **sizes})
@@ -433,8 +433,8 @@ class RecordedPhases:
         for proxy in self._wiretap.proxies.values():  # clients now take turns, so there is no race to widen
             proxy.end_latency()
         threads = self._served(self._clients.threads)
-        if not threads:
-            return  # no node is serving
+        if not threads or not self._continuing:
+            return  # no node is serving, or the caller has stopped the run at this phase
         if self._director is None:
             first = self._workload.final(threads)
         else:  # a `FinalPhase` itself leaves out the keys that are held

@@ -14,7 +14,7 @@ from checker.story import rounds
 from fencepost.basics.exits import Finished
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.campaigns.replays import Shown, reports
-from fencepost.campaigns.replays.reduction import failed_drafts, reducer, stored
+from fencepost.campaigns.replays.reduction import failed_drafts, reducer, stored, trials
 from fencepost.campaigns.replays.reduction.outline import Call
 from fencepost.campaigns.replays.reduction.reducer import OutOfTimeError, Performance
 from fencepost.campaigns.replays.reduction.retelling import retold
@@ -324,7 +324,9 @@ def test_a_later_reduction_continues_with_the_drafts_that_are_left(tmp_path):
 def test_a_clean_trial_ends_with_its_rounds(tmp_path, rounds_min, limit_s, played):
     story = retold(OUTLINE.without([POWER]), replace(scenario(tmp_path, "no-noop", ""), mutant=None), 3, releases=False)
     end = TrialEnd(rounds_min, limit_s)
-    events = checker.read(runner.run(override(story), tmp_path, Console(quiet=True), enough=end).folder.history).events
+    trial = trials.Attempt(Reproduces(), tmp_path, math.inf, end).run(override(story)).trial
+    assert trial.shown is Shown.NOTHING, trial.reason
+    events = checker.read(trial.outcome.folder.history).events
     assert sum(round.happened is True for round in rounds(events)) == played
     assert events[-1].time < 30 * 10**9, "it has waited for a lease"
 

@@ -12,8 +12,7 @@ from dataclasses import dataclass
 from checker import story
 from checker.history import NEMESIS, Event
 from checker.timeline import NANOSECONDS
-
-REASON = "the story has had its chance"
+from fencepost.runs.interrupts import STORY_WAS_PLAYED
 
 
 @dataclass(slots=True)
@@ -26,11 +25,11 @@ class TrialEnd:
     _happened: int = 0
 
     def __call__(self, event: Event) -> str | None:
-        """Return `REASON` if the run can stop at this event."""
+        """Return `STORY_WAS_PLAYED` if the run can stop at this event."""
         if event.process != NEMESIS or event.value is None:
             return None
         if event.f == "phase" and event.value.get("name") == "final":
-            return REASON
+            return STORY_WAS_PLAYED
         if event.f != story.ROUND:
             return None
         if self._began_ns is None:
@@ -39,4 +38,4 @@ class TrialEnd:
         is_late = event.time - self._began_ns >= self.limit_s * NANOSECONDS
         # At the start of a round, the one before it has been judged and its nodes are back.
         is_between_rounds = "happened" not in event.value
-        return REASON if is_between_rounds and is_late and self._happened >= self.rounds_min else None
+        return STORY_WAS_PLAYED if is_between_rounds and is_late and self._happened >= self.rounds_min else None

@@ -29,7 +29,7 @@ from fencepost.campaigns.replays.reduction.reducer import OutOfTimeError
 from fencepost.campaigns.replays.trial import Shown, Trial, judge
 from fencepost.runs import runner
 from fencepost.runs.event_loop import DaemonThreadExecutor
-from fencepost.runs.interrupts import TIME_WAS_UP
+from fencepost.runs.interrupts import STORY_WAS_PLAYED, TIME_WAS_UP
 from fencepost.runs.store import layout
 from fencepost.scenario import Scenario, ScenarioError, fixed_addresses
 from fencepost.scenario.reproduces import Reproduces
@@ -72,7 +72,7 @@ class Attempt:
             )
         except (ScenarioError, UserError) as problem:
             return str(problem)
-        if outcome.enough == trial_end.REASON:  # it did not stop at a violation
+        if outcome.enough == STORY_WAS_PLAYED:  # it did not stop at a violation
             outcome = replace(outcome, enough=None)
         return Ran(judge(outcome, self.bug), time.monotonic() - began_s)
 
