@@ -22,7 +22,7 @@ EXAMPLE = {"alone": "invalid", "mutual-exclusion": "valid"}
 
 def verdicts(text: str) -> dict[str, str]:
     """By claim, from what `fencepost check` prints."""
-    return dict(re.findall(r"^ *([a-z-]+) +(valid|invalid|unknown) ", text, re.MULTILINE))
+    return dict(re.findall(r"([a-z-]+)\)?  +(valid|invalid|unknown) ", text))
 
 
 def test_the_example_ends_as_the_page_shows(tmp_path: Path) -> None:
