@@ -13,7 +13,7 @@ NAME = "fencepost"
 #: Set in the environment of a run that must stop when its caller closes the run's standard input.
 CALLED = "FENCEPOST_CALLED"
 #: What `python -m fencepost` runs.
-MODULE = Path(__file__).with_name("__main__.py")
+MODULE = Path(__file__).parents[1] / "__main__.py"
 
 #: How the user started Fencepost, in a process that works for one on another machine.
 started_as: Sequence[str] | None = None

@@ -14,6 +14,7 @@ import jsonschema
 import pytest
 import yaml
 
+from fencepost.basics import command_hints
 from tests.fencepost.commands.scripts import ran
 from tests.fencepost.typed import ROOT, TINY, fencepost
 
@@ -174,3 +175,7 @@ def test_a_history_that_a_spreadsheet_has_saved_is_the_same(tmp_path: Path, enco
         csv.writer(file, delimiter=delimiter).writerows([line, ""] for line in original.read_text().splitlines())
     result = fencepost("explain", saved)
     assert (result.returncode, result.stdout) == (1, fencepost("explain", original).stdout)
+
+
+def test_hints_know_the_file_that_runs_as_a_module() -> None:
+    assert command_hints.MODULE.is_file()

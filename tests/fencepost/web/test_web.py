@@ -71,7 +71,7 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     assert page.locator(".nights").first.locator("i").count() == 2, "a bar for each night, also before it was there"
     page.select_option("select[name=claim]", "mutual-exclusion")
     page.wait_for_url("**claim=mutual-exclusion**")
-    page.click("text=Lost grant")
+    page.click("li.new a.title")
     assert "partition" in page.locator(".failure").inner_text()
     # Not `wait_for_function`, which the pages' security policy forbids.
     until(lambda: page.locator("img").evaluate("image => image.naturalWidth") > 0, "the picture")
@@ -208,3 +208,7 @@ def test_the_node_logs_that_a_report_links_are_served(address, store):
 def test_only_its_own_names_are_answered(address):
     assert status(address, "/") == 200
     assert status(address, "/", host="evil.example") == 400
+
+
+def test_every_page_is_served(address):
+    assert [status(address, path) for path in ("/", "/runs", "/releases", "/live")] == [200] * 4
