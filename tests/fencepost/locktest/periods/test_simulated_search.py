@@ -1,13 +1,11 @@
 """Whole searches on lockd as a black box, in simulated time."""
 
-import contextlib
-
 import pytest
 
-from bench.search import fresh_mutants, mutants
-from bench.search.nodes import SPEEDS
-from bench.search.simulation import Search, simulate
+from bench.clusters import CORRECT
 from tests.fencepost import typed
+from tests.fencepost.locktest.periods.simulated.nodes import SPEEDS
+from tests.fencepost.locktest.periods.simulated.simulation import Search, simulate
 from tests.needed import needs_program
 
 needs_compose = needs_program("docker")
@@ -29,21 +27,6 @@ def test_a_walk_runs_in_a_simulation(mutant, exit_code, tmp_path):
 
 
 @pytest.mark.slow
-def test_every_fresh_mutant_can_be_planted_and_is_removed_again():
-    for name, (owner, method, _) in fresh_mutants.candidates().items():
-        with fresh_mutants.planted(name):
-            assert vars(owner)[method.__name__] is not method
-        assert vars(owner)[method.__name__] is method
-
-
-@pytest.mark.slow
-def test_only_a_mutant_that_changes_something_is_killed(monkeypatch):
-    (name,) = fresh_mutants.generate(seed=1, count=1)
-    monkeypatch.setattr(fresh_mutants, "planted", contextlib.nullcontext)
-    assert not fresh_mutants.is_killed(name)
-
-
-@pytest.mark.slow
 @needs_compose
 @pytest.mark.parametrize(
     ("mutant", "claim"),
@@ -57,7 +40,7 @@ def test_a_stuck_key_or_a_stall_is_confirmed(mutant, claim):
 @needs_compose
 @pytest.mark.parametrize("speed", SPEEDS)
 def test_the_correct_lockd_passes(speed):
-    result = simulate(Search(mutants.CORRECT, speed, seed=1, limit_s=400))
+    result = simulate(Search(CORRECT, speed, seed=1, limit_s=400))
     assert (result.exit_code, result.found_s) == (0, None)
     assert result.faults > 15
 
@@ -73,9 +56,8 @@ def test_clients_notice_the_damage(mutant):
 
 @pytest.mark.slow
 @needs_compose
-@pytest.mark.parametrize("on_timer", [False, True])
-def test_a_seed_repeats_its_search(on_timer):
-    first, again, other = (simulate(Search(mutants.CORRECT, "fast", seed, 60, on_timer)) for seed in (1, 1, 2))
+def test_a_seed_repeats_its_search():
+    first, again, other = (simulate(Search(CORRECT, "fast", seed, 60)) for seed in (1, 1, 2))
     assert first == again
     assert first.calls != other.calls
     assert first.faults

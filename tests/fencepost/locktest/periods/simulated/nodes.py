@@ -24,19 +24,18 @@ class Speed:
     """A kind of service. An election takes one to two timeouts, and a boot one to two times `boot_ms`.
 
     Messages and syncs take up to `latency_ms`, which gives the throughput of a service that shares two cores with its
-    clients. `timer_s` is the baseline's mean interval.
+    clients.
     """
 
     election_ms: int
     boot_ms: int
     latency_ms: int
     has_leader_probe: bool
-    timer_s: float
 
 
 SPEEDS = {
-    "fast": Speed(election_ms=700, boot_ms=500, latency_ms=40, has_leader_probe=False, timer_s=5),
-    "slow": Speed(election_ms=5000, boot_ms=4000, latency_ms=100, has_leader_probe=True, timer_s=15),
+    "fast": Speed(election_ms=700, boot_ms=500, latency_ms=40, has_leader_probe=False),
+    "slow": Speed(election_ms=5000, boot_ms=4000, latency_ms=100, has_leader_probe=True),
 }
 SNAPSHOT_EVERY = 200
 

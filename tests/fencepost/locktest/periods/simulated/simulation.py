@@ -19,12 +19,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
-from bench.search import clients, fresh_mutants
-from bench.search.mutants import CORRECT
-from bench.search.nodes import SPEEDS, BlackBox
-from bench.search.timer import TimerWalk
+from bench.clusters import CORRECT, PROJECT
 from checker.history import Event, History, paused_collector
-from cluster.mutants import MUTANTS
 from cluster.places.base import Capability
 from cluster.places.sim.loop import VirtualLoop
 from cluster.systems.contract_enforcement import Contract
@@ -37,7 +33,7 @@ from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.campaigns.locktest.periods.searcher import Searcher
 from fencepost.campaigns.locktest.planning.state import LockTestState
-from fencepost.runs import client_providers, event_loop, phases, service_under_test, walk_driver
+from fencepost.runs import client_providers, event_loop, phases, service_under_test
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
@@ -45,8 +41,10 @@ from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario, fault_plan
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
+from tests.fencepost.locktest.periods.simulated import clients
+from tests.fencepost.locktest.periods.simulated.nodes import SPEEDS, BlackBox
 
-ADAPTER = Path(__file__).parents[1] / "black_box" / "per_key.py"
+ADAPTER = PROJECT / "per_key.py"
 #: What Docker takes to create a cluster's networks and containers, and the search to store and judge a period.
 CREATE_S, JUDGE_S = 5, 0.5
 
@@ -57,7 +55,6 @@ class Search:
     speed: str
     seed: int
     limit_s: float = 600
-    on_timer: bool = False
 
 
 @dataclass(frozen=True)
@@ -131,24 +128,20 @@ def _scenario() -> Scenario:
 @contextlib.contextmanager
 def _simulated(search: Search, loop: VirtualLoop) -> Iterator[None]:
     speed = SPEEDS[search.speed]
-    mutant = search.mutant if search.mutant in MUTANTS else None
-    is_fresh = mutant is None and search.mutant != CORRECT
+    mutant = None if search.mutant == CORRECT else search.mutant
     seeds = itertools.count(1000 * search.seed)
 
     def create_place(scenario: Scenario, folder: RunFolder) -> tuple[BlackBox, Contract]:
         return BlackBox(mutant, speed, scenario.node_names(), folder.path, next(seeds)), Contract()
 
-    walk = functools.partial(TimerWalk, speed.timer_s) if search.on_timer else walk_driver.Walk
     capabilities = BlackBox.capabilities | {Capability.HAVE_CLIENT_PROCESSES}
     with (
-        fresh_mutants.planted(search.mutant) if is_fresh else contextlib.nullcontext(),
         mock.patch.object(time, "monotonic", loop.time),
         mock.patch.object(worker, "started", _started),
         mock.patch.object(service_under_test, "_create_place", create_place),
         mock.patch.object(client_providers, "create", clients.Provider),
         mock.patch.object(fault_plan, "capabilities", return_value=capabilities),
         mock.patch.object(Plan, "no_disks", None),
-        mock.patch.object(walk_driver, "Walk", walk),
     ):
         yield
 

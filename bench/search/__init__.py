@@ -1,1 +1,0 @@
-"""The cluster search of `fencepost fuzz`, run on mutants of lockd in simulated time."""
