@@ -67,12 +67,17 @@ class Occasions:
     def _faults(self) -> Iterator[Occasion]:
         timeline, servers = self._timeline, self._servers
         injected = {fault.id: fault.injected_at for fault in timeline.logged}
+        dead_until: dict[str, int] = {}
         for fault in timeline.faults:
             if not fault.took_effect or (in_effect := injected.get(fault.id)) is None:
                 continue
             kind = traits(fault.kind)
             crashes = kind.exit is Exit.KILLED and kind.topology is Topology.DOWN
-            hits_all = len(set(fault.targets) - set(timeline.other_services(fault))) >= servers > 1
+            if crashes:
+                dead_until |= dict.fromkeys(
+                    set(fault.targets) - set(timeline.other_services(fault)), fault.healing or OPEN
+                )
+            hits_all = sum(until > in_effect for until in dead_until.values()) >= servers > 1
             kinds = (fault.kind, FULL_CRASH) if crashes and hits_all else (fault.kind,)
             healed = OPEN if fault.end is None else fault.end
             clients = affected_clients.affected_by(fault)

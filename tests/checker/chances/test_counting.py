@@ -72,6 +72,15 @@ def test_the_table_asks_for_a_next_holder_if_a_rival_met_only_the_killed_one():
     assert ["next holder" in note for note in no_chance.phrases(chances)] == [True]
 
 
+@pytest.mark.parametrize(("restarted_s", "chances"), [(2.5, 0), (4, 1)])
+def test_kills_are_a_full_crash_if_all_nodes_are_dead_at_once(restarted_s, chances):
+    kills = fault("kill", "n2", 2, restarted_s) + fault("kill", "n1 n3", 3, 4.5)
+    counts = check(
+        "mutual-exclusion", [LEADER, *acquire(1, 1), *kills, *refusal(5), *release(6, 1)], 3, **FIXED
+    ).chances
+    assert of_exclusion(counts, FULL_CRASH).calls == chances
+
+
 def test_a_failover_and_a_full_crash_need_a_challenge_of_their_own():
     lines = [LEADER, *acquire(1, 1), *fault("pause", "n2", 2, 4), *refusal(2.5), elected(3, "n3"), *release(3.5, 1)]
     chances = check("mutual-exclusion", lines + fault("kill", "n1 n2 n3", 5, 6), 3, **FIXED).chances
