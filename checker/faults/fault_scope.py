@@ -245,6 +245,11 @@ def _servers(fault: Fault) -> frozenset[str]:
     return frozenset(name for name in names if not name.startswith(affected_clients.CLIENT))
 
 
+def is_slight(kind: str, detail: Mapping[str, Any]) -> bool:
+    """Return whether a fault only slows its servers, by no more than a healthy system's jitter."""
+    return traits(kind).only_slows and _lag_ns(kind, detail) < NEGLIGIBLE_NS
+
+
 def _lag_ns(kind: str, detail: Mapping[str, Any]) -> int:
     if kind in _OF_ONE_MESSAGE:
         return 0

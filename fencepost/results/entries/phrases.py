@@ -162,13 +162,15 @@ def when(finding: Finding, cluster: Cluster) -> str:
     earlier = [fault for fault in cluster.timeline.faults if fault.took_effect and fault.start_s <= cluster.shown_s]
     if cluster.timeline.faults and not finding.faults and not has_time(finding):
         return NO_TIME
+    earlier = [fault for fault in earlier if fault.id not in cluster.background]
     cited = {fault.id for fault in finding.faults}
     during = [fault for fault in earlier if fault.id in cited or cluster.shown_s <= (fault.end_s or math.inf)]
     if during:
         names = list(dict.fromkeys(_named(fault, cluster) for fault in during))
         more = [f"and {len(names) - wording.FAULTS_MAX} earlier"] if names[wording.FAULTS_MAX :] else []
         return "; ".join([*names[-wording.FAULTS_MAX :], *more]) + _same_leader(during, cluster)
-    if is_safety(finding.claim):  # a restart can leave a wrong state behind, and any fault an outage
+    # A restart can leave a wrong state behind, and any fault an outage.
+    if is_safety(finding.claim) and not cluster.background:
         earlier = [fault for fault in earlier if restarts(fault) and fault in cluster.faults]
     return f"after the {_named(max(earlier, key=lambda fault: fault.end or 0), cluster)}" if earlier else NO_FAULT
 

@@ -128,7 +128,12 @@ def _faults(
     """Return the faults that began before `end_s`, without those of other clients."""
     faults = []
     for fault in cluster.timeline.faults:
-        if fault.start_s > end_s or fault.kind not in kinds.KINDS or not fault.took_effect:
+        if (
+            fault.start_s > end_s
+            or fault.kind not in kinds.KINDS
+            or not fault.took_effect
+            or fault.id in cluster.background
+        ):
             continue
         given = {**cluster.timeline.details.get(fault.id, {}), **options.get(fault.id, {})}
         spec = FaultSpec(fault.kind, options=tuple(_options(fault.kind, given)))

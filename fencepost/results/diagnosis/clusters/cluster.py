@@ -9,7 +9,7 @@ from functools import cached_property
 
 from checker import Finding, History, Promises
 from checker.faults.affected_clients import CLIENT
-from checker.faults.fault_scope import PROBE_NS
+from checker.faults.fault_scope import PROBE_NS, is_slight
 from checker.faults.traits import Effect, Topology, traits
 from checker.history import NEMESIS, OPEN, Event, Operation
 from checker.operations import is_answered
@@ -39,8 +39,12 @@ class Cluster:
         self.history = history
         self.promises = promises
         self.timeline = Timeline.of(history.events).with_attempts()
+        faults = [fault for fault in self.timeline.faults if traits(fault.kind).group != "clients"]
+        severe = [fault for fault in faults if not is_slight(fault.kind, self.timeline.details.get(fault.id, {}))]
         #: The faults of nodes and of their links, in the order in which they began.
-        self.faults = [fault for fault in self.timeline.faults if traits(fault.kind).group != "clients"]
+        self.faults = severe if severe and severe[0].start_s <= shown_s else faults
+        #: The IDs of the slight delays that are left out, because they would hide the other faults.
+        self.background = {fault.id for fault in faults} - {fault.id for fault in self.faults}
         self._injected = {fault.id: fault.injected_at for fault in self.timeline.logged}
 
     @classmethod

@@ -29,6 +29,8 @@ def faults_and_leaders(
     clients = {client_name(cluster.timeline.client(call.process)) for call in (*decisive, *calls)}
     first = min([start, *(call.index for call in calls)])
     faults = [one for one in cluster.timeline.faults if one.start <= end and _matters(one, clients, first)]
+    background = [fault for fault in faults if fault.id in cluster.background]
+    faults = [fault for fault in faults if fault not in background]
     during = [fault for fault in faults if start <= (fault.end or OPEN)]
     earlier = [fault for fault in faults if fault not in during]
     half = FAULTS_MAX // 2
@@ -37,18 +39,15 @@ def faults_and_leaders(
 
     # Each fault of a short story matters. Among many random ones, the nearest to the decisive calls say most.
     nearest = shown if len(faults) <= FAULTS_MAX else during or earlier[-1:]
-    if len(nearest) > FAULTS_MAX:
-        nearest = [nearest[0], nearest[-1]]
     found: list[Fact] = []
     for fault in (fault for fault in faults if fault in shown):
         found += (fact._replace(context=fault not in nearest) for fact in _of_fault(fault, cluster, end))
-    for group in (earlier, during):
+    for group in (background, earlier, during):
         if omitted := [fault for fault in group if fault not in shown]:
             kinds = ", ".join(dict.fromkeys(fault.kind for fault in omitted))
             text = f"({counted(len(omitted), 'more fault')} from here on: {kinds})"
-            found.append(
-                Fact(nanoseconds(omitted[0].start_s), text, tuple(fault.start for fault in omitted), context=True)
-            )
+            events = tuple(fault.start for fault in omitted)
+            found.append(Fact(nanoseconds(omitted[0].start_s), text, events, context=group is not during))
     if cluster.size > 1:
         found += _leaders(cluster, min([first, *(fault.start for fault in shown)]), start, end, decisive)
     return found
