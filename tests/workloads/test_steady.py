@@ -257,6 +257,18 @@ def test_a_late_release_that_frees_the_next_holders_lock_gets_a_third_holder(che
     assert bool(checker.check(checker.History.of(history), ["mutual-exclusion"]).violated) != checks_token
 
 
+def test_renewals_meet_the_end_of_their_leases_from_both_sides():
+    service = LockService(0)
+
+    def respond(call, now):
+        return 20 * MS, Outcome("ok") if call.op.f == "renew" else service(call, now)[1]
+
+    history = history_of(respond, replace(SPEC, clients=18, lease_ms=3000, rate=60, asks=("renew",)), seconds=120)
+    ends = {(one.process, one.key): one.time + 3 * S for one in grants(history, 0, 120)}
+    first = {(one.process, one.key): one.time for one in reversed(invokes(history)) if one.f == "renew"}
+    assert {at < ends[hold] for hold, at in first.items() if abs(at - ends[hold]) < 40 * MS} == {False, True}
+
+
 def slow_history(order, respond=None):
     """Return the calls from 5 s on, when the rate drops to next to nothing and `order` is given."""
 

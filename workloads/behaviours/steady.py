@@ -94,7 +94,8 @@ class Steady:
         self._read_back = ReadBack(self.ledger, self._draws)
         self.has_suspect = False
         outlasts = spec.hold_ms[1] > spec.lease_ms
-        self._scripts = LeaseScripts(spec.lease_ms, self._draws, self._send_to_rival) if outlasts else None
+        scripts = LeaseScripts(spec.lease_ms, self._draws, self._send_to_rival, renews="renew" in spec.asks)
+        self._scripts = scripts if outlasts else None
         self._last_released: str | None = None
         self._nodes: defaultdict[str | None, _Node] = defaultdict(_Node)
         self._clients = [Client(thread, thread < max(1, spec.clients // 3)) for thread in range(spec.clients)]
@@ -187,7 +188,7 @@ class Steady:
                     client.call = step
                     client.calls += 1
                     return step, self
-                due_ns = (hold.release_ns for hold in client.holds if hold.release_ns > now)
+                due_ns = (at for hold in client.holds for at in (hold.release_ns, hold.renew_ns or 0) if at > now)
                 self._idle_ns[thread] = min(step, now - now % IDLE_NS + IDLE_NS, *due_ns)
             wake_ns = min(wake_ns, self._idle_ns[thread])
         return Wait(wake_ns), self
