@@ -71,4 +71,5 @@ nav:
       - internals/checker.md
       - internals/mechanisms.md
       - internals/lockd.md
+      - internals/search.md
       - internals/simulation.md

@@ -161,8 +161,8 @@ RESUME, LATE, PROMPT = "resume", "late", "prompt"
 #: The `pace` of a random fault that `nemesis.walk` runs.
 CLUSTER_PACE = "cluster"
 #: Its values of `steps`, which `nemesis.walk.decks` defines.
-STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "rotations"
-MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS = STEPS
+STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "rotations", "races"
+MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS, RACES = STEPS
 #: Its option that names the first situations.
 FIRST = "first"
 
@@ -603,12 +603,13 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     about="with `pace: cluster`: by default, each node goes before the last one returns (`mixed`). "
                     "`leaders` aims only at those, and `relays` also waits for every failover. `rotations` are "
                     "short relays of any node, with few writes and no further restarts. The cluster recovers "
-                    "between faults of `single` nodes, of `all`, `crashes` of one or all, and whole `failovers`",
+                    "between faults of `single` nodes, of `all`, `crashes` of one or all, whole `failovers`, and "
+                    "aimed `races`. Except with `single`, `delay` and `disk-slow` are slight and last throughout",
                 ),
                 FIRST: Parameter(
                     Form.SITUATIONS,
-                    about="with `mixed`, `leaders` or `relays`: the [situations](../guides/search.md#situations) to "
-                    "begin with, such as `pause+flooded+ahead+leads`",
+                    about="with `mixed`, `leaders` or `relays`: the [situations](../internals/search.md#situations) "
+                    "to begin with, such as `pause+flooded+ahead+leads`",
                 ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "

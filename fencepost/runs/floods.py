@@ -37,7 +37,7 @@ def is_possible(scenario: Scenario) -> bool:
 
 def is_needed(scenario: Scenario) -> bool:
     steps = (str(dict(spec.options).get("steps", kinds.MIXED)) for spec in scenario.nemesis if spec.is_walk)
-    return any(DECKS[name].deals_situations for name in steps) and is_possible(scenario)
+    return any(DECKS[name].deals_situations or name == kinds.RACES for name in steps) and is_possible(scenario)
 
 
 class Floods:

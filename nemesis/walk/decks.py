@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import TypeVar
 
-from nemesis.kinds import ALL_NODES, CRASHES, FAILOVERS, LEADERS, MIXED, RELAYS, ROTATIONS, SINGLE
+from nemesis.kinds import ALL_NODES, CRASHES, FAILOVERS, LEADERS, MIXED, RACES, RELAYS, ROTATIONS, SINGLE
 
 Card = TypeVar("Card")
 
@@ -44,6 +44,8 @@ class Decks:
     chain: float = math.inf
     #: Whether `nemesis.walk.situations` decides the rest. Otherwise a node leaves amid writes, and misses a few.
     deals_situations: bool = True
+    #: Whether `delay` and `disk-slow` are slight and last throughout. Otherwise they are severe and brief.
+    is_slowed: bool = True
 
 
 def _apart(*aims: Aim, early_ends: Sequence[bool] = (False, True)) -> Decks:
@@ -58,7 +60,9 @@ DECKS: Mapping[str, Decks] = {
     # Absent nodes miss so little that they catch up from a log, and no restart discards what they then have in memory.
     # The chain is short because a node that got a snapshot has no log to offer, so one snapshot leads to the next.
     ROTATIONS: replace(_apart(Aim.LEADER, Aim.OTHER, early_ends=(False,)), bursts=(15,), chain=5),
-    SINGLE: _apart(Aim.LEADER, Aim.OTHER),
+    SINGLE: replace(_apart(Aim.LEADER, Aim.OTHER), is_slowed=False),
+    # Only used if the kinds of fault allow none of the `races`.
+    RACES: _apart(Aim.LEADER),
     ALL_NODES: _apart(Aim.ALL),
     # Nodes restart in parallel, so a crash of all gives a bug in recovery several chances at once.
     CRASHES: _apart(Aim.ALL, Aim.ALL, Aim.LEADER, Aim.OTHER),

@@ -6,15 +6,17 @@ import asyncio
 import itertools
 from collections.abc import Callable
 
-from checker.faults.traits import Effect, traits
+from checker.faults.traits import Effect, Row, traits
 from nemesis import kinds, step_signals
 from nemesis.injector import Fault
 from nemesis.nemesis import Nemesis
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 
-#: A slow disk takes no second fault, and a kill there would lose even the unsynced files of the node's set-up.
-WITH_SLOW_DISKS = (kinds.POWER_CUT, kinds.PARTITION, kinds.PAUSE)
+
+def _needs_plain_disks(kind: str) -> bool:
+    """A slow disk takes no second fault, and a kill there would lose even the unsynced files of the node's set-up."""
+    return kind != kinds.POWER_CUT and (traits(kind).may_end_process or traits(kind).row is Row.DISKS)
 
 
 def now_s() -> float:
@@ -33,11 +35,29 @@ class Injections:
         self._began_s: dict[str, float] = {}
         #: The task that heals the latest fault that has slowed the disks.
         self.slow_disks: asyncio.Task[None] | None = None
+        #: By kind, the injection of a fault that lasts until `end_lasting`.
+        self._lasting: dict[str, asyncio.Task[Fault | None]] = {}
+
+    async def keep(self, spec: FaultSpec, tasks: asyncio.TaskGroup) -> None:
+        """Begin a lasting fault in the background, unless one of its kind is active or was skipped."""
+        if spec.fault not in self._lasting:
+            self._lasting[spec.fault] = tasks.create_task(self._inject(spec, lambda: None))
+            await asyncio.sleep(0)  # it takes its turn before the next fault, which would spoil its evidence
+
+    async def end_lasting(self, *ending: str) -> None:
+        for kind in ending:
+            if kind in self._lasting and (fault := await self._lasting[kind]) and self._lasting.pop(kind, None):
+                await self.heal(fault)
 
     async def inject(self, spec: FaultSpec, on_applied: Callable[[], object] = lambda: None) -> Fault | None:
         """Return the fault, or None if it was skipped. `on_applied` is called before its effect is verified."""
-        if self.slow_disks is not None and spec.fault not in WITH_SLOW_DISKS:
-            await self.slow_disks
+        if _needs_plain_disks(spec.fault):
+            await self.end_lasting(kinds.DISK_SLOW)
+            if self.slow_disks is not None:
+                await self.slow_disks
+        return await self._inject(spec, on_applied)
+
+    async def _inject(self, spec: FaultSpec, on_applied: Callable[[], object]) -> Fault | None:
         number = next(self._numbers)
         began_s = now_s()
         token = step_signals.on_applied.set(on_applied)

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Protocol
 
+#: The calls a second while a node must miss next to nothing, while nodes return, and at most.
+QUIET_RATE, LOW_RATE, FULL_RATE = 0.5, 12, 5000
+
 
 class Load(Protocol):
     #: Whether a key was not as it must be. The next fault might repair it.
@@ -59,12 +62,19 @@ class Load(Protocol):
 class Floods(Protocol):
     """Sends a node more writes at once than the workload has clients."""
 
-    async def ready(self, node: str) -> None: ...
+    async def ready(self, node: str) -> None:
+        return
 
-    def send(self, node: str, count: int) -> None: ...
+    def send(self, node: str, count: int) -> None:
+        return
 
     def ebb(self, node: str) -> None:
         """Take note that the node is about to return."""
+        return
+
+
+class NoFloods(Floods):
+    """Stands in where the clients have no threads."""
 
 
 class OtherLoad(Load):

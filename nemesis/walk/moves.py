@@ -10,14 +10,23 @@ import random
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from checker.faults.fault_scope import MESSAGES_PER_CALL, NEGLIGIBLE_NS
 from cluster.faulty.power import Keeps
+from cluster.quantities import NS_PER_MS
 from nemesis import kinds
-from nemesis.drawing import Move, Value
+from nemesis.drawing import Move, Options, Value
 from nemesis.drawing import Part as Part
 from nemesis.spec import FaultSpec
 
 _MOVES = [(name, kind.move) for name, kind in kinds.KINDS.items() if kind.move is not None]
 MOVES: Mapping[str, Move] = dict(sorted(_MOVES, key=lambda named: named[1].rank))
+#: On one machine, a message or a sync takes a fraction of a millisecond, and so do the races around it. This is the
+#: longest delay that the checker takes for a healthy system's, so it exempts nothing.
+SLIGHT_MS = (NEGLIGIBLE_NS - 1) // MESSAGES_PER_CALL // NS_PER_MS
+SLIGHT: Mapping[str, Options] = {
+    kinds.DELAY: {"delay": (SLIGHT_MS // 2, SLIGHT_MS)},
+    kinds.DISK_SLOW: {"slow": (SLIGHT_MS // 2, SLIGHT_MS)},
+}
 
 
 def outages(named: Iterable[str]) -> list[str]:

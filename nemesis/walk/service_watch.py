@@ -101,10 +101,14 @@ class ServiceWatch:
         target = self._grants + count
         await self.until(lambda: self._grants >= target, within_s)
 
-    async def any_serves(self, without: Collection[str], within_s: float) -> bool:
+    async def any_serves(self, without: Collection[str], within_s: float, *, or_leads: bool = False) -> bool:
         """Return whether one of the other nodes grants a lock in time that is requested from now on."""
         since = self.position
-        return await self._await_service(lambda: bool(self.serving_nodes(since, without)), since, without, within_s)
+
+        def is_met() -> bool:
+            return bool(self.serving_nodes(since, without)) or (or_leads and self.leader not in (None, *without))
+
+        return await self._await_service(is_met, since, without, within_s)
 
     async def all_serve(self, without: Collection[str], within_s: float, since: int | None = None) -> bool:
         """Return whether each of the other nodes grants a lock in time that is requested from now on, or `since`."""

@@ -10,6 +10,8 @@ Faults on a timer let a cluster repair itself between them, so that a damaged no
    one of the `situations`, which says how its node leaves, what it misses, and how it returns.
 5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. The checker
    decides that. Healing could repair the damage, so the faults stay for as long as in any other stall.
+6. Links and disks are slightly slow throughout, which widens every race. With `steps: races`, each epoch is instead
+   one of the `races`.
 
 A stall, a suspect key or the exit of a node ends the walk, with everything healed.
 """
@@ -20,7 +22,7 @@ import asyncio
 import itertools
 import random
 import statistics
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Awaitable, Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
@@ -34,8 +36,9 @@ from nemesis.spec import FaultSpec
 from nemesis.walk import moves, situations
 from nemesis.walk.decks import BRIDGE, DECKS, ISOLATED, PROMPT_CUTS, Aim, dealt
 from nemesis.walk.injections import Injections, now_s
-from nemesis.walk.load import Floods, Load
+from nemesis.walk.load import FULL_RATE, LOW_RATE, QUIET_RATE, Floods, Load, NoFloods
 from nemesis.walk.moves import MOVES, Part
+from nemesis.walk.races import Race, Races
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
 from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses, Situation
@@ -44,14 +47,14 @@ from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses, S
 PAUSE_S = 0.3
 #: How long a fault lasts under which a correct cluster need not serve.
 BRIEF_S = 4.0
-#: The calls a second while a node must miss next to nothing, while nodes return, and at most.
-QUIET_RATE, LOW_RATE, FULL_RATE = 0.5, 12, 5000
 #: The grants after which an absent node may need a snapshot.
 MANY_GRANTS = 130
 #: The size of a flood, which comes on top of the writes of the node's own clients.
 FLOOD_CALLS = {InFlight.FEW: 16, InFlight.MANY: 120}
 #: The time in which a node accepts a flood, and that in which the probe shows a new leader.
 SETTLE_S = 0.5
+#: A node that is away returns when the leader is lost, and can win the election after that.
+HANDOVERS = 2
 
 
 class _Absence(NamedTuple):
@@ -80,7 +83,7 @@ class Walk:
         self._watch = watch
         self._load = load
         self._waits = waits
-        self._floods = floods
+        self._floods = floods or NoFloods()
         self._faults = Injections(nemesis, f"{seed}/walk", waits.note_cut)
         draws = self._draws = random.Random(f"{seed}/walk")
         steps = str(dict(spec.options).get("steps", kinds.MIXED))
@@ -89,6 +92,10 @@ class Walk:
         self._restarts, self._early_ends = dealt(decks.restarts, draws), dealt(decks.early_ends, draws)
         self._bursts, self._prompt_cuts = dealt(decks.bursts, draws), dealt(PROMPT_CUTS, draws)
         self._situations = self._deal_situations() if decks.deals_situations else None
+        races = Races(spec.named_kinds, terrain, self._faults, watch, load, self._floods, draws)
+        self._races = itertools.cycle(races.deck() if steps == kinds.RACES else ())
+        #: The kinds that slow the whole walk a little, instead of being drawn.
+        self._slowing = [kind for kind in moves.SLIGHT if kind in spec.named_kinds and decks.is_slowed]
         self._away_max = minority(len(terrain.nodes))
         #: Which of the absent nodes returns. Peers back off for as long as one is away, so none may stay by chance.
         self._returns = dealt(range(self._away_max), draws)
@@ -118,18 +125,26 @@ class Walk:
         await self._await_leader()
         end_s = now_s() + self._spec.for_ns / 1e9
         async with self._tasks:
+            await self._slow_down()
             while going and (now_s() < end_s or self._owes_measurement()):
-                going = await self._epoch() and not (self._watch.exited or self._load.has_suspect)
+                race = next(self._races, None)
+                going = await self._goes_on(self._epoch() if race is None else self._race(race))
+            for _ in range(HANDOVERS):
+                going = going and await self._goes_on(self._hand_over())
+            await self._faults.end_lasting(*self._slowing)
         has_recovery_failed = not (going or self._away or self._is_settled)
         self._is_settled = False
         serving = not has_recovery_failed and await self._settle()
         await self._waits.await_survivors()
         return serving
 
+    async def _goes_on(self, epoch: Awaitable[bool]) -> bool:
+        return await epoch and not (self._watch.exited or self._load.has_suspect)
+
     def _deal_situations(self) -> Iterator[Situation]:
         """Yield the situations that the scenario names, and then others."""
         leases = Leases.END if self._terrain.lease_s else Leases.LAST
-        deck = situations.possible(self._spec.named_kinds, leases, floods=self._floods is not None)
+        deck = situations.possible(self._spec.named_kinds, leases, floods=not isinstance(self._floods, NoFloods))
         names = dict(self._spec.options).get(kinds.FIRST, ())
         assert isinstance(names, tuple)
         first = [one for name in names if (one := situations.BY_NAME[str(name)]) in deck]
@@ -181,6 +196,20 @@ class Walk:
             return await self._restart_recovered() and await self._outlast(Misses.FEW)
         return await self._relay(spec, node)
 
+    async def _race(self, race: Race) -> bool:
+        await self._await_leader()
+        self._draws.shuffle(self._queue)
+        await race(self._victim(Aim.LEADER))
+        return await self._recover()
+
+    async def _hand_over(self) -> bool:
+        """Pause the leader at the end of a chain. A damaged follower shows nothing, and the keys are soon released."""
+        if not (self._chains and self._away and kinds.PAUSE in self._spec.named_kinds):
+            return True
+        node = self._victim(Aim.LEADER)
+        await self._take_away(moves.draw(kinds.PAUSE, (node,), self._draws), node, 0)
+        return await self._outlast(Misses.FEW)
+
     async def _relay(self, spec: FaultSpec, node: str) -> bool:
         """Take the node away entirely. A dealt situation chooses among the usual kinds of fault."""
         situation = next(self._situations) if self._situations and spec.fault in LEAVES else None
@@ -216,6 +245,9 @@ class Walk:
         fault = await self._strike(spec, node)
         await self._pause(longest_s)
         await self._faults.heal(fault)
+        return await self._recover()
+
+    async def _recover(self) -> bool:
         self._is_settled = False
         since = self._watch.position
         return await self._settle() and await self._read_back(since)
@@ -280,9 +312,8 @@ class Walk:
         self._load.set_rate(QUIET_RATE if self._is_quiet(self._away[count:]) else LOW_RATE)
         for _ in range(count):
             fault = self._away.pop(0).fault
-            if self._floods is not None:
-                for node in fault.targets:
-                    self._floods.ebb(node)
+            for node in fault.targets:
+                self._floods.ebb(node)
             await self._faults.heal(fault)
             self._is_settled = False
         self._load.avoid(self._out())
@@ -353,6 +384,7 @@ class Walk:
         if not (serving := watch.serving_nodes(since, out)):
             return True
         self._load.read_back(serving)
+        await self._slow_down()  # again, if a kill has needed plain disks
         await self._await_answers()
         return await self._waits.calls_work(serving, out)
 
@@ -383,7 +415,7 @@ class Walk:
         if in_flight is InFlight.NOTHING:
             self._load.hush({node, *self._idle()})
             await self._watch.until(partial(self._watch.is_idle, node), SETTLE_S)
-        elif self._floods is not None:
+        else:
             await self._floods.ready(node)
 
     async def _begin_catch_up(self, leaving: str, situation: Situation | None) -> bool:
@@ -426,8 +458,7 @@ class Walk:
 
     def _send_writes(self, node: str, in_flight: InFlight) -> None:
         self._load.rush(node)
-        if self._floods is not None:
-            self._floods.send(node, FLOOD_CALLS[in_flight])
+        self._floods.send(node, FLOOD_CALLS[in_flight])
 
     def _victim(self, aim: Aim) -> str:
         present = self._present()
@@ -443,6 +474,11 @@ class Walk:
         if kind != kinds.COMMAND:
             return moves.draw(kind, (node,), self._draws)
         return moves.draw(kind, (node,), self._draws, name=self._draws.choice(self._terrain.commands))
+
+    async def _slow_down(self) -> None:
+        for kind in self._slowing:
+            spec = moves.draw(kind, tuple(self._present()), self._draws, **moves.SLIGHT[kind])
+            await self._faults.keep(spec, self._tasks)
 
     async def _start_background(self) -> None:
         """Let a background fault take effect before the epoch's own fault can take its node away."""
@@ -491,7 +527,7 @@ class Walk:
 
     def _kind(self, *parts: Part) -> str | None:
         """Draw a kind with one of these parts. Outside a chain, each comes once before any is repeated."""
-        found = [kind for kind in self._spec.named_kinds if MOVES[kind].part in parts]
+        found = [kind for kind in self._spec.named_kinds if MOVES[kind].part in parts and kind not in self._slowing]
         if not found:
             return None
         if not (self._chains and Part.OUTAGE in parts):

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from checker.faults.fault_scope import is_slight
 from checker.history import NEMESIS, Event
 from cluster.places.sim.loop import VirtualLoop
 from fencepost.runs import event_loop
@@ -33,6 +34,8 @@ class Cluster(OtherLoad):
         #: For each fault, its nodes and those that were already out.
         self.strikes = []
         self.given_up = []
+        #: The active faults that the checker ignores, and their kinds at each fault.
+        self.slight, self.slowed = {}, []
         #: For each read-back, the nodes that were asked and those that were up.
         self.asked = []
         #: The leader, which the walk learns if it is `probed`, and who that was at each fault.
@@ -74,12 +77,17 @@ class Cluster(OtherLoad):
         self.leaders.append(self.leader)
         targets = spec.target if isinstance(spec.target, tuple) else ()
         self.strikes.append((set(targets), set().union(*self.active.values())))
-        self.active[planned.id], self.changed_s = targets, self.now_s
+        self.slowed.append(set(self.slight.values()))
+        if is_slight(spec.fault, {"slow_ms": spec.given().get("slow"), **spec.given()}):
+            self.slight[planned.id], self.active[planned.id] = spec.fault, ()
+        else:
+            self.active[planned.id], self.changed_s = targets, self.now_s
         return Fault(planned.id, spec.fault, targets, {"shape": spec.shape}, spec, "")
 
     async def heal(self, fault):
         self.log.append(f"end {fault.kind}")
         del self.active[fault.id]
+        self.slight.pop(fault.id, None)
         self.healed_in_lull.append(self.lull)
         self.changed_s = self.now_s
 
@@ -324,7 +332,7 @@ def test_a_situation_decides_how_a_node_leaves_and_returns(situation, expected):
 @pytest.mark.usefixtures("no_restarts")
 def test_keys_are_read_back_both_before_and_after_the_leases_end():
     cluster = Cluster().walked(LEAVES, 1, steps="relays", situations=["pause+busy+behind+leads"], lease_s=5)
-    assert cluster.log == ["pause", "16 writes", "read back", "read back", "end pause"]
+    assert cluster.log[:5] == ["pause", "16 writes", "read back", "read back", "pause"]
 
 
 @pytest.mark.usefixtures("no_restarts")
@@ -336,3 +344,20 @@ def test_no_burst_meets_a_node_that_must_stay_ahead():
 def test_most_cuts_resume_promptly_and_each_says_so():
     specs = Cluster().walked(("partition",), 300, steps="relays").specs
     assert 0.8 <= sum(spec.given().get("resume") == "prompt" for spec in specs) / len(specs) < 0.95
+
+
+@pytest.mark.parametrize("steps", ["failovers", "relays", "mixed"])
+def test_outages_meet_slightly_slow_links_and_disks_but_no_kill_loses_data(steps):
+    cluster = Cluster().walked((*LEAVES, "delay", "disk-slow"), steps=steps)
+    met = [(spec.fault, slowed) for spec, slowed in zip(cluster.specs, cluster.slowed, strict=True)]
+    assert all("delay" in slowed for kind, slowed in met if kind in LEAVES)
+    assert {kind for kind, slowed in met[10:] if "disk-slow" in slowed} >= {"partition"}
+    assert not any("disk-slow" in slowed for kind, slowed in met if kind == "kill")
+
+
+@pytest.mark.usefixtures("no_restarts")
+def test_the_node_that_left_last_leads_before_the_walk_ends():
+    cluster = Cluster(probed=True).walked(LEAVES, 0.1, steps="relays", situations=["kill+idle+far-behind+leads"])
+    (damaged,) = cluster.specs[0].target
+    assert damaged in cluster.leaders[2:]
+    assert [spec.fault for spec in cluster.specs] == ["kill", "pause", "pause"]

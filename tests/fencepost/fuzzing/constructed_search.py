@@ -58,7 +58,6 @@ def searching(started, kinds):
         mock.patch.object(worker, "started", started),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch.object(periods, "usable_kinds", return_value=list(kinds)),
-        mock.patch.object(periods, "is_costly", return_value=False),  # the first cluster gets every kind
         mock.patch.object(Load, "has_room_for_search", lambda _, running, *__: not running),
         mock.patch.object(Executor, "coverage", return_value=[]),
         mock.patch.object(case_directories, "write_reports"),

@@ -58,7 +58,7 @@ def test_periods_use_every_fault_and_command_and_are_valid_scenarios(project, mo
     usable, tried, drawn = periods.usable_kinds(plan), set(), []
     assert {"kill", "stop", "pause", "partition", "clock", "delay", "command", "transfer", "membership"} <= {*usable}
     for draws in map(random.Random, range(50)):
-        mode = draws.choice(modes.PLAIN_LAP + modes.EQUIPPED_LAP)
+        mode = draws.choice(modes.LAP)
         tried.update(kinds := mode.draw_kinds(usable, draws, tried))
         drawn.append(periods.draw(plan, kinds, draws, periods.Bounds(), mode))
     assert tried == set(usable)

@@ -1,7 +1,8 @@
 """The modes of a search's periods, and their order. A new kind of fault needs a place in one, and a row in `moves`.
 
-Most of the time goes to chained epochs under little load. The other modes do what those cannot: some races need a kill
-under full load, a lease must be short to end, and many libraries take one lease for all locks of a client.
+Most of the time goes to aimed races and chained epochs, under little load. The other modes do what those cannot: some
+races need a kill under full load, a lease must be short to end, and many libraries take one lease for all locks of a
+client. `bench/raft_service` shows which bugs a change to them gains or loses.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from nemesis import kinds
-from nemesis.walk.moves import MOVES
-from nemesis.walk.walk import FULL_RATE, LOW_RATE
+from nemesis.walk.load import FULL_RATE, LOW_RATE
+from nemesis.walk.moves import MOVES, SLIGHT
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,31 +41,31 @@ class Mode:
         return tuple(kind for kind in usable if kind in chosen) or tuple(usable)
 
 
-_OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE
+_SLOW_OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE, *SLIGHT
+_UNSYNCED = kinds.POWER_CUT, kinds.DISK_STALL
 #: Measures a failover. Its cuts outlast the lease, while holders renew and check.
-FAILOVERS = Mode(kinds.FAILOVERS, 5, _OUTAGES, brief_lease=True)
-#: Shows whether locks are stored at all. A lap takes minutes to reach `CRASHES`.
-RESTART = Mode(kinds.ALL_NODES, 5, (kinds.KILL,), rate=50)
+FAILOVERS = Mode(kinds.FAILOVERS, 5, _SLOW_OUTAGES, brief_lease=True)
 CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
+#: Long enough for each of the `races`.
+RACES = Mode(
+    kinds.RACES,
+    40,
+    (kinds.KILL, kinds.PARTITION, kinds.STOP, kinds.CLOCK, kinds.STALL, *_UNSYNCED, *SLIGHT),
+    failovers=24,
+)
 EPOCHS = Mode(
-    kinds.MIXED,
-    70,
-    (*_OUTAGES, kinds.POWER_CUT, kinds.DISK_STALL),
-    (kinds.CLOCK, kinds.COMMAND, kinds.TRANSFER, kinds.DELAY),
-    count=2,
-    failovers=16,
+    kinds.MIXED, 50, (*_SLOW_OUTAGES, *_UNSYNCED), (kinds.CLOCK, kinds.COMMAND, kinds.TRANSFER), count=2, failovers=16
 )
 #: Deals the `situations`. A real cluster manages few epochs, and mixed ones spend most on other things.
-SITUATIONS = Mode(kinds.RELAYS, 60, _OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=12)
+SITUATIONS = Mode(kinds.RELAYS, 35, _SLOW_OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=12)
 #: The same with leases that end while a node is away.
-EXPIRIES = Mode(kinds.RELAYS, 30, _OUTAGES, failovers=5, brief_lease=True)
+EXPIRIES = Mode(kinds.RELAYS, 30, _SLOW_OUTAGES, failovers=5, brief_lease=True)
 #: With two nodes away, one may return under a leader that has itself caught up meanwhile. Kills cause no TCP backoff.
 ROTATIONS = Mode(kinds.ROTATIONS, 70, (kinds.KILL,), failovers=16, nodes_min=5)
-#: No election restarts the leases or empties the queues.
-LEASES = Mode(kinds.SINGLE, 15, (kinds.CLIENT_KILL, kinds.CLIENT_PAUSE), brief_lease=True)
-_OTHERS = tuple(kind for kind in MOVES if kind not in (*EPOCHS.main, *LEASES.main))
+#: No election restarts the leases or empties the queues. No node is hit, so the steps only keep the delays slight.
+LEASES = Mode(kinds.ALL_NODES, 12, (kinds.CLIENT_KILL, kinds.CLIENT_PAUSE, *SLIGHT), brief_lease=True)
+_OTHERS = tuple(kind for kind in MOVES if kind in SLIGHT or kind not in (*EPOCHS.main, *LEASES.main))
 HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, count=4, rate=50)
 
-#: The *lap* of a plain cluster, and that of a slower one with faulty disks and links.
-PLAIN_LAP = ROTATIONS, SITUATIONS, EXPIRIES, CRASHES, ROTATIONS, SITUATIONS, LEASES
-EQUIPPED_LAP = EPOCHS, EPOCHS, HINDRANCES, CRASHES, EPOCHS, HINDRANCES
+#: The order in which the clusters of a search take their periods, again and again.
+LAP = RACES, ROTATIONS, LEASES, SITUATIONS, CRASHES, RACES, EXPIRIES, ROTATIONS, EPOCHS, HINDRANCES

@@ -1,15 +1,15 @@
 """Chooses a cluster's next period. A new kind of period is a method of `Chooser`, and a scenario in `periods`.
 
 1. The search begins with a brief period without faults, to see that the lock works at all.
-2. Until a failover has been measured, a period has only whole failovers. One brief period then crashes all nodes.
-3. Then the periods follow the laps of `modes`. One with expiries has few epochs, so it may need a second try.
+2. Until a failover has been measured, a period has only whole failovers.
+3. Then the periods follow the lap of `modes`.
 4. After a period with a short lease, one without faults demands the keys that were abandoned.
 """
 
 from __future__ import annotations
 
+import itertools
 import random
-from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -25,7 +25,7 @@ from fencepost.campaigns.locktest.periods.bounds import Measurements
 from fencepost.campaigns.locktest.periods.modes import Mode
 from fencepost.campaigns.locktest.periods.situation_counts import SituationCounts
 from fencepost.scenario import Scenario
-from nemesis.kinds import KILL, RANDOM
+from nemesis.kinds import RANDOM
 from nemesis.walk.moves import outages
 
 #: The row of the periods with faults in the table of guarantees.
@@ -43,7 +43,6 @@ class Cluster:
     kinds: Sequence[str]
     is_trial: bool
     abandoned: AbandonedKeys
-    lap: Sequence[Mode]
     booting: bool = True
     is_at_full_rate: bool = False
     is_ending: bool = False
@@ -71,17 +70,14 @@ class Chooser:
         self._plan = plan
         self._replays = replays
         self.measurements = Measurements(declared_s=plan.base.recovery_ns / 1e9)
-        #: How many periods of each lap have begun.
-        self._turns = Counter[Sequence[Mode]]()
+        self._lap = itertools.cycle(mode for mode in modes.LAP if mode.nodes_min <= len(plan.nodes))
         #: How long the first cluster took to start.
         self.boot_s = 0.0
         promises = plan.subject.promises
         #: Whether an abandoned key must become free. A semaphore with one permit less would still grant the others.
         self._expires = promises.lease != "never" and promises.permits == 1 and availability.CLAIM in plan.base.checks
-        self._owes_restart = "restart" in promises.survives and not replays
         self._has_shown_expiry = False
         self._has_stuck_key = False
-        self._has_repeated_expiries = False
         #: The mode that led to the latest violation, with which trials begin.
         self._suspect: Mode | None = None
 
@@ -89,10 +85,6 @@ class Chooser:
     def owes_expiry(self) -> bool:
         """Whether the search has yet to see an abandoned lock expire, as promised, or stay taken."""
         return self._expires and not (self._has_shown_expiry or self._has_stuck_key)
-
-    def laps_begun(self, lap: Sequence[Mode]) -> int:
-        """Return how many times all periods of a lap have begun."""
-        return self._turns[lap] // len(lap)
 
     def first(self, cluster: Cluster) -> Period:
         scenario = periods.draw(self._plan, (), self._draws(cluster, 0), periods.Bounds(), periods.QUIET)
@@ -122,17 +114,7 @@ class Chooser:
             return self._suspect
         if outages(cluster.kinds) and not self.measurements.has_failover:
             return modes.FAILOVERS
-        if self._owes_restart and KILL in cluster.kinds:
-            self._owes_restart = False
-            return modes.RESTART
-        if cluster.mode == modes.EXPIRIES and self._situations.lacks_expiries and not self._has_repeated_expiries:
-            self._has_repeated_expiries = True
-            return modes.EXPIRIES
-        while True:
-            mode = cluster.lap[self._turns[cluster.lap] % len(cluster.lap)]
-            self._turns[cluster.lap] += 1
-            if mode.nodes_min <= len(self._plan.nodes):
-                return mode
+        return next(self._lap)
 
     def demand(self, cluster: Cluster, number: int) -> Period | None:
         """Return the period that demands the keys abandoned up to period `number`; None if none are due."""

@@ -15,7 +15,7 @@ from checker.claims import progress, recovery, unexpected_exceptions
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.faults.traits import Unsynced, traits
 from cluster import systems
-from cluster.places.base import DISK_FAULTS, SHAPING, Capability
+from cluster.places.base import DISK_FAULTS
 from cluster.systems.base import client_nodes
 from fencepost.campaigns.locktest.cases.case_scenario import to_ns
 from fencepost.campaigns.locktest.cases.server_cases import CLUSTER_NODES
@@ -42,8 +42,6 @@ ABANDONED_SHARE = 0.4
 CLIENTS, CLIENTS_PER_NODE_MIN = 24, 5
 #: Lets a kept lock meet the faults of several epochs.
 LEASE_S = 60
-#: A cluster that can get these faults is slower, because its disks or links pass through Fencepost.
-COSTLY = DISK_FAULTS | SHAPING | {Capability.CUT_CLIENTS}
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,10 +55,6 @@ class Bounds:
     progress_s: int = GIVE_UP_S
     recovery_s: int = RECOVERY_S
     late_s: int = 0
-
-
-def is_costly(kind: str) -> bool:
-    return kinds.KINDS[kind].needs in COSTLY
 
 
 def is_on_disk(kind: str) -> bool:
@@ -164,7 +158,7 @@ def alone(plan: Plan, seed: int) -> Scenario:
     """Return a period for a cluster of its own. Few such runs fit into a search, so each first crashes all nodes."""
     draws = random.Random(f"{seed}/period")
     usable = usable_kinds(plan)
-    fitting = [mode for mode in modes.PLAIN_LAP + modes.EQUIPPED_LAP if mode.nodes_min <= len(plan.nodes)]
+    fitting = [mode for mode in modes.LAP if mode.nodes_min <= len(plan.nodes)]
     mode = replace(draws.choice(fitting), seconds=modes.CRASHES.seconds)
     period = draw(plan, mode.draw_kinds(usable, draws), draws, Bounds(), mode)
     period = replace(period, workload=replace(period.workload, overrun=0.0))  # no later period demands its keys

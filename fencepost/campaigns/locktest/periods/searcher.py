@@ -1,7 +1,7 @@
 """Runs the periods of a search, on as many clusters at once as the machine or the Dask workers carry.
 
-A cluster lives until a period may have damaged it. Some get faulty disks and links, which slow them down. If only
-one fits, the two sorts take turns. A symptom that its own cluster did not confirm gets new clusters, on which to recur.
+A cluster lives until a period may have damaged it. A symptom that its own cluster did not confirm gets new clusters,
+on which to recur.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from fencepost.campaigns.locktest.clusters.cases import Plan, cluster_of
 from fencepost.campaigns.locktest.judging import confirmation
 from fencepost.campaigns.locktest.judging.attempt import Attempt, headline
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, with_nodes
-from fencepost.campaigns.locktest.periods import modes, periods, quorum
+from fencepost.campaigns.locktest.periods import periods, quorum
 from fencepost.campaigns.locktest.periods.abandoned_keys import AbandonedKeys
 from fencepost.campaigns.locktest.periods.next_period import CLUSTER_PERIODS_MAX, Chooser, Cluster, Period
 from fencepost.campaigns.locktest.periods.periods import SHORTEST_S
@@ -47,7 +47,7 @@ from fencepost.campaigns.locktest.running.case_executor import Executor
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import EXPIRY, FULL_CRASH
 from fencepost.scenario import Scenario
-from nemesis.walk.walk import FULL_RATE
+from nemesis.walk.load import FULL_RATE
 
 #: What a period usually takes after its last fault has begun.
 ENDING_S = 8
@@ -142,44 +142,16 @@ class Searcher:
             kinds: Sequence[str] = listed(trial)
         elif not (self._explores() or self._repeats):
             return None
-        elif self.spec.kinds is not None or self._repeats or self._wants_costly():
-            kinds = self._kinds
         else:
-            kinds = self._plain_kinds()
+            kinds = self._kinds
         self.totals.clusters = number
         abandoned = AbandonedKeys(self.plan.subject.promises)
-        return Cluster(number, kinds, trial is not None, abandoned, self._lap(kinds))
+        return Cluster(number, kinds, trial is not None, abandoned)
 
-    def _lap(self, kinds: Sequence[str]) -> Sequence[modes.Mode]:
-        if not self._has_two_sorts():
-            return modes.PLAIN_LAP + modes.EQUIPPED_LAP
-        return modes.EQUIPPED_LAP if any(map(periods.is_costly, kinds)) else modes.PLAIN_LAP
-
-    def _has_two_sorts(self) -> bool:
-        return self.spec.kinds is None and any(map(periods.is_costly, self._kinds))
-
-    def _plain_kinds(self) -> list[str]:
-        return [kind for kind in self._kinds if not periods.is_costly(kind)]
-
-    def _is_fully_equipped(self, cluster: Cluster) -> bool:
-        return set(cluster.kinds) >= set(self._kinds)
-
-    def _due_lap(self) -> Sequence[modes.Mode]:
-        laps: list[Sequence[modes.Mode]] = [modes.PLAIN_LAP, modes.EQUIPPED_LAP]
-        return min(laps, key=self._chooser.laps_begun)
-
-    def _gives_way(self, cluster: Cluster) -> bool:
-        """Return whether the cluster should end: for lack of CPU, or so that one of the other sort can start."""
-        staying = [one for one in self.clusters if not one.is_ending]
-        if len(staying) > 1 and self._executor.load.has_too_many(len(staying)):
-            return True
-        is_missing = self._has_two_sorts() and self._due_lap() not in [one.lap for one in staying]
-        return is_missing and cluster is staying[-1]
-
-    def _wants_costly(self) -> bool:
-        costly = sum(one.lap == modes.EQUIPPED_LAP for one in self.clusters)
-        plain = len(self.clusters) - costly
-        return self._due_lap() == modes.EQUIPPED_LAP if costly == plain else costly < plain
+    def _gives_way(self) -> bool:
+        """Return whether a cluster should end for lack of CPU."""
+        staying = sum(not one.is_ending for one in self.clusters)
+        return staying > 1 and self._executor.load.has_too_many(staying)
 
     def _next_trial(self) -> Kinds | None:
         for bug, reduction in self.log.reductions.items():
@@ -224,7 +196,7 @@ class Searcher:
         if others:
             self._clusters_max = others
             self._state.omissions.note(f"no more than {counted(others, 'cluster')} would start: {problem}")
-        elif on_disk and self.boot_s:
+        elif on_disk:
             self._kinds = [kind for kind in self._kinds if not periods.is_on_disk(kind)]
             for kind in on_disk:
                 self._state.omissions.not_tested(
@@ -306,9 +278,10 @@ class Searcher:
         if cluster.is_trial:
             if not self.log.has_unconfirmed():
                 return None
-        elif self._repeats and self._is_fully_equipped(cluster):
-            return Period(self._repeats.pop())
-        elif not self._explores() or self._gives_way(cluster):
+        elif self._repeats:
+            case = self._repeats.pop()  # the quorum may have been measured since
+            return Period(replace(case, scenario=replace(case.scenario, quorum=self.plan.base.quorum)))
+        elif not self._explores() or self._gives_way():
             return None
         else:
             self._periods_left -= 1

@@ -65,10 +65,6 @@ class SituationCounts:
         options = sorted((*walk.options, (kinds.FIRST, tuple(one.name for one in first))))
         return replace(period, nemesis=(replace(walk, options=tuple(options)),))
 
-    @property
-    def lacks_expiries(self) -> bool:
-        return any(Leases.END in pair and not self._counts[pair] for pair in self._possible)
-
     def figures(self) -> dict[str, int]:
         return {"+".join(pair): self._counts[pair] for pair in self._possible}
 

@@ -27,6 +27,11 @@ class StuckFollower(Model):
         return not self.is_stalled and super().serves(node, client)
 
 
+class StuckAtOnce(StuckFollower):
+    def healed(self, fault):
+        self.is_stalled = any(self.faults.values())
+
+
 class Shrinking(Model):
     """Needs a majority of the nodes that last served together."""
 
@@ -44,8 +49,7 @@ class Shrinking(Model):
 @pytest.mark.parametrize(
     ("model", "seed", "measured", "exit_code", "measures"),
     [
-        # The seed decides whether a lock is granted after a swap before the first stall.
-        pytest.param(StuckFollower, 1, "fixed", 1, True, id="it stalls before it has served after a swap"),
+        pytest.param(StuckAtOnce, 1, "fixed", 1, True, id="it stalls before it has served after a swap"),
         pytest.param(StuckFollower, 2, None, 1, False, id="it has served after a swap"),
         pytest.param(Shrinking, 1, "shrinks", 0, True, id="it shrinks"),
         pytest.param(Shrinking, 1, "fixed", 1, True, id="it never serves after a swap"),

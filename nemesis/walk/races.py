@@ -1,0 +1,176 @@
+"""Short scripts that aim faults at the narrow moments of a replicated service. They know no protocol.
+
+A moment that lasts a millisecond cannot be hit from outside. So each script first holds it open, with a stalled disk, a
+cut or slow links, and takes its cue from what that shows. It begins on a whole cluster, and heals all its faults.
+It demands no service meanwhile: the walk then waits for recovery, and reads the keys back.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import random
+import statistics
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from functools import partial
+
+from nemesis.faults.partition import CUT_TIMEOUT_S
+from nemesis.kinds import CLOCK, DELAY, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
+from nemesis.spec import FaultSpec
+from nemesis.walk import moves
+from nemesis.walk.injections import Injections, now_s
+from nemesis.walk.load import LOW_RATE, QUIET_RATE, Floods, Load
+from nemesis.walk.service_waits import Terrain
+from nemesis.walk.service_watch import ServiceWatch
+
+#: The probes of a longer delay would not end within the nemesis's budget.
+DELAY_MS_MAX = 2500
+#: The time in which a client's call reaches its node.
+ARRIVAL_S = 0.2
+#: More writes than all other clients can have waiting for a new leader.
+FLOOD_CALLS = 48
+#: Past the end of a search's longest lease.
+JUMP_NS = 120 * 10**9
+
+Race = Callable[[str], Awaitable[None]]
+
+
+class Races:
+    """Runs the scripts that need only the `named` kinds of fault."""
+
+    def __init__(
+        self,
+        named: Collection[str],
+        terrain: Terrain,
+        faults: Injections,
+        watch: ServiceWatch,
+        load: Load,
+        floods: Floods,
+        draws: random.Random,
+    ) -> None:
+        self._terrain = terrain
+        self._faults = faults
+        self._watch = watch
+        self._load = load
+        self._floods = floods
+        self._draws = draws
+        self._named = named
+        #: How long the others took to replace each leader.
+        self._elections_s: list[float] = []
+
+    def deck(self) -> list[Race]:
+        """Return the races in their order. Even a short walk measures an election, and then restarts all nodes."""
+        needs: dict[Race, set[str]] = {
+            self._depose_unawares: {PARTITION},
+            self._restart_voters: {KILL},
+            self._lose_new_leader: {PARTITION},
+            self._crash_writing_followers: {DISK_STALL, POWER_CUT, KILL},
+            self._delay_votes: {DELAY},
+            self._deliver_late: {STALL},
+            self._stop: {STOP},
+            self._jump_clock: {CLOCK},
+        }
+        races = list(needs)
+        races[2:] = self._draws.sample(races[2:], len(races) - 2)
+        return [race for race in races if needs[race].issubset(self._named)]
+
+    @property
+    def _election_s(self) -> float:
+        return statistics.median_low(self._elections_s or [1.0])
+
+    async def _depose_unawares(self, leader: str) -> None:
+        """The leader is replaced while it waits for its disk. It gets more calls before it notices, and returns."""
+        await self._hush([leader])  # a client whose call hangs cannot make another
+        stall = None
+        if DISK_STALL in self._named:
+            stall = await self._faults.inject(
+                FaultSpec(DISK_STALL, (leader,)), partial(self._load.hurry, self._others(leader))
+            )
+        async with self._during(self._cut(leader)):
+            await self._successor(leader)
+            self._load.rush(leader)
+            await asyncio.sleep(ARRIVAL_S)
+            await self._faults.heal(stall)
+
+    async def _restart_voters(self, leader: str) -> None:
+        """The leader crashes, and so do the others during their election. They return with different votes."""
+        self._load.set_rate(QUIET_RATE)  # a candidate with a shorter log gets no vote anyway
+        async with self._during(moves.crash(KILL, (leader,))):
+            await asyncio.sleep(self._draws.uniform(0.3, 0.8) * self._election_s)
+            crash = await self._faults.inject(moves.crash(KILL, self._others(leader)))
+        await self._faults.heal(crash)
+
+    async def _lose_new_leader(self, leader: str) -> None:
+        """The next leader is cut off as soon as it is elected. The first returns with a longer, but older log."""
+        self._load.set_rate(QUIET_RATE)
+        await self._floods.ready(leader)
+
+        def write() -> None:
+            self._load.rush(leader)
+            self._floods.send(leader, FLOOD_CALLS)
+
+        first = await self._faults.inject(self._cut(leader), write)
+        successor = await self._successor(leader)
+        async with self._during(self._cut(successor)):
+            self._floods.ebb(leader)
+            await self._faults.heal(first)
+            await self._successor(successor)
+
+    async def _stop(self, leader: str) -> None:
+        await self._faults.last(FaultSpec(STOP, (leader,)))
+
+    async def _jump_clock(self, leader: str) -> None:
+        await self._faults.last(moves.draw(CLOCK, (leader,), self._draws, jump=JUMP_NS), 1)
+
+    async def _crash_writing_followers(self, leader: str) -> None:
+        """The followers lose power in a write, and elect a leader without the only node that has stored it."""
+        followers = self._others(leader)
+        await self._hush(self._terrain.nodes)  # only the first write reaches a stalled disk, and it must be a grant
+        stall = await self._faults.inject(FaultSpec(DISK_STALL, followers), partial(self._load.rush, leader))
+        await asyncio.sleep(ARRIVAL_S)
+        async with self._during(moves.crash(KILL, (leader,))):
+            async with self._during(moves.crash(POWER_CUT, followers)):
+                await self._faults.heal(stall)
+            await self._successor(leader)
+
+    async def _delay_votes(self, _leader: str) -> None:
+        """A round trip takes about as long as an election, so its answers arrive in the next one."""
+        longest_ms = min(DELAY_MS_MAX, round(800 * self._election_s))
+        delay = moves.draw(DELAY, tuple(self._terrain.nodes), self._draws, delay=(longest_ms // 3, longest_ms))
+        await self._faults.last(delay, self._draws.uniform(2, 4) * longest_ms / 1000)
+
+    async def _deliver_late(self, leader: str) -> None:
+        """The leader's connections hang until new ones have carried later writes, and then deliver their data."""
+        async with self._during(FaultSpec(STALL, (leader,))):
+            self._load.rush(leader)
+            await self._watch.all_serve((), 4 * self._election_s)
+
+    @contextlib.asynccontextmanager
+    async def _during(self, spec: FaultSpec) -> AsyncIterator[None]:
+        """Keep a fault for the block. After an error, the nemesis heals it."""
+        fault = await self._faults.inject(spec)
+        yield
+        await self._faults.heal(fault)
+
+    async def _hush(self, nodes: Collection[str]) -> None:
+        """Let the writes at these nodes end. Their next grants are kept."""
+        self._load.hush(nodes)
+        await self._watch.until(lambda: all(map(self._watch.is_idle, nodes)), self._election_s)
+        self._load.burst(LOW_RATE)
+        self._load.set_rate(QUIET_RATE)
+
+    async def _successor(self, leader: str) -> str:
+        """Wait until another node leads or serves. Return the new leader, or a guess."""
+        watch, others = self._watch, self._others(leader)
+        self._load.avoid([leader])
+        self._load.hush([leader])
+        began_s = now_s() - CUT_TIMEOUT_S  # the evidence of the leader's loss took that long
+        if await watch.any_serves([leader], self._terrain.failover_s / 2, or_leads=True):
+            self._elections_s.append(now_s() - began_s)
+        return watch.leader if watch.leader in others else self._draws.choice(others)
+
+    def _others(self, leader: str) -> tuple[str, ...]:
+        return tuple(node for node in self._terrain.nodes if node != leader)
+
+    def _cut(self, node: str) -> FaultSpec:
+        return moves.prompt(moves.draw(PARTITION, (node,), self._draws))
