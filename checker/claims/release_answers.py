@@ -77,7 +77,8 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
                 continue  # only a later grant can contradict it
             found = _wrong_answer(holders.hold(grant), answer, holders, terms, narrator)
             if found and exempt:
-                doubted += not is_exempt(definite=True)
+                shifted = any(exemptions.shifts.overlapping(grant.invoke.time, answer.last_time))  # a known limit
+                doubted += not (shifted or is_exempt(definite=True))
             elif found:
                 wrong.append(found)
     findings: list[Finding] = []

@@ -17,6 +17,8 @@ LOST = "0 lost a grant=1\n0 ok\n"
 
 
 def fault(kind="kill", **detail):
+    detail["evidence"] = "seen"
+
     def line(action):
         return f"nemesis {kind} {json.dumps({'fault': 'f1', 'targets': ['n1'], 'action': action, **detail})}\n"
 
@@ -58,6 +60,7 @@ MAY_BE_TRUE = {
     "forgotten in a restart": (DENIALS["check"], {"survives": ()}),
     "session ended": (DENIALS["check"], {"lease": "session"}),
     "clock beyond its assumed error": (HOLDS + fault("clock", breaks=["clock_error"]) + LOST, {}),
+    "declared wall clock": (HOLDS + fault("clock", detail={"clock": "wall", "jump": 10**11}) + LOST, {"clock": "wall"}),
     "refused after an unknown acquire": ("1 acquire a\n1 info\n" + OWN_LOCK, {}),
     "refused beside a rival": ("0 acquire a\n1 acquire a\n" + fault() + "0 fail held\n1 fail held\n", {}),
 }
