@@ -81,6 +81,7 @@ def blocks() -> Iterator[str]:
         (one.name, one.title.format("the request") + THOROUGH * (one in request_cases.THOROUGH_FAULTS))
         for one in (
             *request_cases.FAULTS,
+            request_cases.HOLD_LATE,
             request_cases.KILL_ELSEWHERE,
             request_cases.ERROR_PAGE,
             *request_cases.THOROUGH_FAULTS,

@@ -313,7 +313,11 @@ class Blame(Exchanges):
             return None
         for one in self.wire:
             overwrites = (one.kind, one.client) == ("request", release.client) and one.label in OVERWRITES
-            if overwrites and self.reply(one) == "OK" and end_of(self.grants[0]) < one.time < start_of(call):
+            if (
+                overwrites
+                and self.reply(one) == "OK"
+                and end_of(self.grants[0]) < (self.arrival(one) or 0) < start_of(call)
+            ):
                 sender = self.sender(one)
                 if sender is None or (sender.f, sender.key) == ("renew", call.key):
                     return one
@@ -322,7 +326,8 @@ class Blame(Exchanges):
     @property
     def suspected_release(self) -> Record | None:
         """Another client's release request during the lost grant, whatever its effect. Bug IDs are named after it."""
-        return None if self.foreign_write else self._release_of_lost_grant
+        write = self.foreign_write  # one that was sent before the grant, and delayed, keeps its released ID
+        return None if write and write.time > end_of(self.grants[0]) else self._release_of_lost_grant
 
     @cached_property
     def foreign_release(self) -> Record | None:
@@ -330,7 +335,7 @@ class Blame(Exchanges):
         # There was nothing to free, or only a token is wrong, and any number of holders may lie between its grants.
         if self.unwritten_grant is not None or self.finding.claim == fencing.CLAIM:
             return None
-        if (suspect := self.suspected_release) is None:
+        if self.foreign_write or (suspect := self.suspected_release) is None:
             return self.stale_removal
         call = self.sender(suspect)
         earlier = (request for request in (self.writes(call) if call else ()) if request.index < suspect.index)

@@ -3,6 +3,9 @@
 A lost message or an error reply tests error handling and retries. A delayed message tests check-then-act races: it is
 held until the lock has changed hands. A kill tests what a half-finished call leaves behind.
 
+A renewal is delayed twice: early in its lease, and just before the end, when no retry can save the lock. A holder that
+renews in the background is paused until then.
+
 The requests of a file lock are its file operations. Each can fail or be delayed, and its client is killed or paused
 after each change, once as if on another host. Only a thorough test delays reads.
 """
@@ -28,7 +31,9 @@ from fencepost.campaigns.locktest.cases.case_scenario import (
     Script,
     Suspect,
     Waiver,
+    to_ns,
 )
+from fencepost.campaigns.locktest.cases.late_cases import BEFORE_S
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import (
     CLIENT_KILL,
@@ -50,6 +55,8 @@ ORPHAN_LEASE_S = 9.0
 TIMEOUT_S, THOROUGH_TIMEOUT_S = 6.0, 65.0
 #: Wake-up signals that expire commonly live for a second.
 MISSED_WAKEUP_S = 1.5
+#: A fault cannot choose a paused client, so it gets this head start on the pause.
+ARMING_S = 0.1
 FAULT, SECOND = "fault", "second"
 GUARDED = Waiver(
     frozenset([availability.CLAIM]), "a client that is stopped between two file operations", usual=True, lasting=False
@@ -199,6 +206,9 @@ KILL_ELSEWHERE = RequestFault(
     "kill-elsewhere", "killed at a request", "a client on another host is killed after {}", HOLD_REPLY, _killed
 )
 ERROR_PAGE = RequestFault("error-page", REJECTED, "{} is answered with a gateway's HTML page", ERROR_REPLY, _lost)
+HOLD_LATE = RequestFault(
+    "hold-late", "request delayed", "{} is sent just before the lease ends, and delayed", HOLD_REQUEST, _overtaken
+)
 THOROUGH_FAULTS = (
     RequestFault("request-timeout", "request stalled", "{} stalls", HOLD_REQUEST, _lost),
     RequestFault("drop-twice", PAIRS_ROW, "{} and its retry are lost", DROP_REQUEST, _lost, DROP_REQUEST),
@@ -228,6 +238,26 @@ def faults(subject: LockUnderTest, request: Request) -> list[RequestFault]:
     return [one for one in known if one.applies(subject, request)]
 
 
+def can_renew_late(subject: LockUnderTest, situation: Situation, request: Request) -> bool:
+    """Return whether the request is part of a renewal that can be put off until the end of its lease."""
+    if not HOLD_LATE.applies(subject, request) or situation.late:
+        return False
+    if situation.do is None:  # a second renewal has a new lease
+        return subject.promises.lease == "renewed" and request.nth == 1
+    return situation.do == "renew" and subject.promises.lease == "ends"
+
+
+def _put_off_renewal(script: Script, situation: Situation) -> None:
+    late_s = script.lease_s - BEFORE_S
+    if situation.do is not None:
+        script.steps[-1] = replace(script.steps[-1], at_ns=to_ns(late_s))
+        return
+    granted = script.last
+    script.sleep(ARMING_S)
+    script.fault("asleep", CLIENT_PAUSE, for_s=late_s - ARMING_S)
+    script.last = granted
+
+
 def case(subject: LockUnderTest, situation: Situation, request: Request, fault: RequestFault) -> Case:
     hold_s = THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S
     lease_s = 0.0
@@ -238,6 +268,8 @@ def case(subject: LockUnderTest, situation: Situation, request: Request, fault: 
         lease_s = subject.lease_s + EXPIRY_SLACK_S
     script = situation.start(subject, lease_s)
     script.host_names = fault is KILL_ELSEWHERE
+    if fault is HOLD_LATE:
+        _put_off_renewal(script, situation)
     intercept(script, situation, request, fault)
     if fault.course is _lost and fault.kind not in FAILURES:
         script.timeout_s = hold_s + (CALL_S if situation.blocks else script.timeout_s)
@@ -256,4 +288,5 @@ def case(subject: LockUnderTest, situation: Situation, request: Request, fault: 
         request=suspect(situation, request, fault),
         waiver=fault.waiver(subject, situation.do),
         optional=fault.then is not None,  # the client need not retry
+        has_timetable=fault is HOLD_LATE,
     )

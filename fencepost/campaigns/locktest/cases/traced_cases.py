@@ -35,6 +35,8 @@ def cases(subject: LockUnderTest, situation: Situation, traces: Traces) -> Itera
     # The same request may be conditional on a new lock, and unconditional on one that was used before.
     known = {one.name for one in traces[ACQUIRE] if situation.before}
     for request in marked(situation, traces):
+        if request_cases.can_renew_late(subject, situation, request):
+            yield request_cases.case(subject, situation, request, request_cases.HOLD_LATE)
         for fault in request_cases.faults(subject, request):
             repeats = request.name in waiting or (request.name in known and fault.name != HOLD_REQUEST)
             if subject.thorough or not repeats:

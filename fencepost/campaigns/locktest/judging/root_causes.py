@@ -134,10 +134,10 @@ def suspect(attempt: Attempt, finding: Finding) -> Suspect | None:
     Return None if there is no such request, and the fault did not take effect or did not target a request.
     """
     blame = blame_of(attempt, finding)
-    if write := blame.foreign_write:
-        return Suspect(write.label, "the background" if blame.call is None else blame.call.f, late=True)
     if release := blame.suspected_release:
         return Suspect(release.label, "release", late=True)
+    if write := blame.foreign_write:
+        return Suspect(write.label, "the background" if blame.call is None else blame.call.f, late=True)
     return None if missed_fault(attempt) else attempt.case.request
 
 

@@ -46,6 +46,7 @@ CORRECT = {
     "Flock": "-KEY.",
     "Lease": "-KEY",
     "Atomic": "er-lease",
+    "retried-renewal": "hold-late",
     "lock-delay": "at-expiry",
     "permit-delay": "at-expiry",
     "session-delay": "at-expiry.release",  # a paused holder that keeps its grant rightly overlaps the next
@@ -130,6 +131,23 @@ def test_a_stale_expiry_is_found_and_no_call_on_another_lock_is_blamed(name, cas
     assert f"client 0's {call} had succeeded" in failure.seen
 
 
+@pytest.mark.parametrize(("name", "early"), first_quick([("WatchdogOverwrites", "held"), ("Overwrites", "broken")], 1))
+def test_a_renewal_is_also_delayed_when_no_retry_can_save_the_lock(name, early, result_of):
+    result = result_of(name)
+    states = {case.name.partition(".")[2]: case.state for case in result.cases}
+    assert (states["SET.hold-request"], states["SET.hold-late"], len(result.failures)) == (early, "broken", 1)
+    assert result.failures[0].source.frames[0].function == "renew"
+
+
+@pytest.mark.slow
+def test_a_correct_watchdog_may_lose_its_lock_to_a_late_renewal(result_of):
+    result = result_of("retried-watchdog")
+    assert (result.exit_code, [case.state for case in result.cases if "hold-late" in case.name]) == (
+        0,
+        ["not promised"],
+    )
+
+
 def test_a_late_renewal_is_seen_to_cut_and_to_stretch_a_lease(result_of):
     broken = {one.name.rpartition(".")[2] for one in result_of("GetThenExpire").cases if one.state == "broken"}
     assert broken == {"longer-lease", "shorter-lease"}
@@ -157,3 +175,10 @@ def test_only_a_gateways_page_ends_a_campaign_that_parses_errors(result_of):
     (failure,) = result.failures
     assert (failure.claim, failure.mistake.name) == (EXCLUSION, "an election that ends silently")
     assert "JSONDecodeError" in failure.mistake.seen
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "counts"), [("dbmutex", ["2"]), ("CorrectWatchdog", [])])
+def test_one_note_counts_the_contradicted_answers_of_all_cases(name, counts, result_of):
+    notes = (note for note in result_of(name).notes if "answers: definite" in note)
+    assert [word for note in notes for word in note.split() if word.isdigit()] == counts
