@@ -110,7 +110,7 @@ def _progress(case: Case) -> ClaimResult:
 def _unfenced(promises: Promises) -> str | None:
     if promises.tokens != "none":
         return None
-    return "the lock promises no tokens, which a guard needs to detect a stale holder"
+    return "the lock promises no tokens, which a resource needs to reject a stale holder"
 
 
 # fmt: off

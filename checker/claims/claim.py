@@ -126,10 +126,7 @@ class Claim:
             judged = "read-write" if promises.shared else "permits"
             return f"several clients may hold the lock at once; {judged!r} checks that instead"
         if self.by_tokens and promises.tokens == "none":
-            return (
-                f"the lock promises no tokens, which {self.name!r} needs; 'mutual-exclusion' checks the lock by time"
-                " instead"
-            )
+            return "the lock promises no tokens, so only the times of its grants are checked ('mutual-exclusion')"
         return self.unless(promises) if self.unless else None
 
 

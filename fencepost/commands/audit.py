@@ -43,7 +43,8 @@ class _DefaultToRun(TyperGroup):
 
 
 app = typer.Typer()
-audit_app = typer.Typer(cls=_DefaultToRun, help="Test a release, and keep the evidence.", no_args_is_help=True)
+_HELP = "Test a release, and keep the evidence. `audit SUITE` is short for `audit run SUITE`."
+audit_app = typer.Typer(cls=_DefaultToRun, help=_HELP, no_args_is_help=True)
 app.add_typer(audit_app, name="audit")
 
 

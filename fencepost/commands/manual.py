@@ -46,9 +46,12 @@ def search(words: str) -> dict[str, str]:
     for name, file in pages().items():
         for anchor, _, text in _sections(read(file)):
             if mentions := len(re.findall(rf"(?<!\w){phrase}", text.lower())):
-                is_heading = bool(re.match(rf"#+ `?{phrase}`?\n", text.lower()))
+                # The list of cases groups them under headings such as "Leases", which it does not explain.
+                is_heading = name != "cases" and bool(re.match(rf"#+ `?{phrase}`?\n", text.lower()))
                 is_defined = bool(re.search(rf"(?m)(^\| `?|^- `|\*|^#.* ){phrase}", text.lower()))
-                rank = file.parent.name != "internals", is_heading, is_defined, name in _DICTIONARIES, mentions
+                is_headword = bool(re.search(rf"(?m)^- \*\*{phrase}\*\*", text.lower()))
+                fit = is_heading, is_headword, is_defined, name in _DICTIONARIES, mentions
+                rank = file.parent.name != "internals", fit
                 found.append((rank, f"{name}#{anchor}", text))
     return {link: text for _, link, text in sorted(found, reverse=True)}
 

@@ -71,3 +71,8 @@ def test_a_definition_outranks_a_mention(tmp_path: Path, monkeypatch: pytest.Mon
     assert list(manual.search("Keeper")) == ["fields#keepers", "guide#guide"]
     assert fencepost("docs", "a lost grant").stdout.startswith("# Guide\n")
     assert fencepost("docs", "keeeper(").returncode == 254
+
+
+@pytest.mark.parametrize("word", ["lease", "rival", "grant"])
+def test_a_basic_term_leads_to_the_glossary(word: str) -> None:
+    assert next(iter(manual.search(word))) == "glossary#glossary"
