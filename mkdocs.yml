@@ -71,5 +71,5 @@ nav:
       - internals/checker.md
       - internals/mechanisms.md
       - internals/lockd.md
-      - internals/search.md
+      - internals/cluster-search.md
       - internals/simulation.md

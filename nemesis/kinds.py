@@ -608,8 +608,9 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                 ),
                 FIRST: Parameter(
                     Form.SITUATIONS,
-                    about="with `mixed`, `leaders` or `relays`: the [situations](../internals/search.md#situations) "
-                    "to begin with, such as `pause+flooded+ahead+leads`",
+                    about="with `mixed`, `leaders` or `relays`: the "
+                    "[situations](../internals/cluster-search.md#situations) to begin with, "
+                    "such as `pause+flooded+ahead+leads`",
                 ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "

@@ -1,4 +1,4 @@
-"""The code in systems.md is that of docs/examples, and its scenario finds the bug with a real process."""
+"""The system module in docs/examples finds the bug with a real process."""
 
 from __future__ import annotations
 
@@ -11,24 +11,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.markdown import DOCS, ROOT, Block, blocks
+from tests.docs.markdown import DOCS, ROOT
 from tests.patience import PATIENCE_S
 from tests.tinylock_runs import long_enough
 
 EXAMPLES = DOCS / "examples"
-GUIDE = DOCS / "reference/systems.md"
 
 
 def run(*arguments: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-P", "-c", "from fencepost.cli import main; main()", "run", *map(str, arguments)]
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
     return subprocess.run(command, capture_output=True, text=True, cwd=cwd, env=env, timeout=PATIENCE_S, check=False)
-
-
-@pytest.mark.parametrize("block", blocks(GUIDE, "python"), ids=str)
-def test_the_guide_shows_code_that_is_there(block: Block) -> None:
-    sources = [file.read_text() for file in EXAMPLES.glob("*.py")]
-    assert any(block.text in source for source in sources)
 
 
 @pytest.mark.slow

@@ -1,15 +1,12 @@
 """Lists the cases of `fencepost test`, by building them for sample locks of every kind.
 
-A case's row is its name and its title. A section's text is the docstring of the module that builds its cases, unless
-that is only a summary line.
+A case's row is its name and its title. The reasons for a case stay in the docstring of its module.
 """
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from types import ModuleType
 from typing import Any
 
 from cluster.container_spec import Deployment, Role, Tier
@@ -39,7 +36,7 @@ from fencepost.campaigns.locktest.clusters import (
     upgrades,
 )
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, subject_of
-from fencepost.campaigns.locktest.sequences import actions, added_faults, named_cases, scripts
+from fencepost.campaigns.locktest.sequences import actions, named_cases
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tools.reference.markdown import code, definitions
@@ -76,7 +73,7 @@ def blocks() -> Iterator[str]:
         "them by any part of their name. Times are for the default lease, and † marks what needs `--thorough`. "
         "[What a test does](../explanation/method.md) gives the overview."
     )
-    yield from _section("## Calls", baseline_cases, _rows(baseline_cases.situations_of, locks))
+    yield from _section("## Calls", _rows(baseline_cases.situations_of, locks))
     at_requests = [
         (one.name, one.title.format("the request") + THOROUGH * (one in request_cases.THOROUGH_FAULTS))
         for one in (
@@ -87,29 +84,31 @@ def blocks() -> Iterator[str]:
             *request_cases.THOROUGH_FAULTS,
         )
     ]
-    yield from _section("## Faults at each request", request_cases, at_requests, "CALL.REQUEST.{}")
+    yield from _section("## Faults at each request", at_requests, "CALL.REQUEST.{}")
     combined = {
         f"combined.CALL.FAULT.{name}": text or "nothing else" for name, text in combined_cases.MEANWHILE.items()
     }
     control = combined_cases.mixed_leases(locks[0])
-    yield from _section("## Combinations", combined_cases, [*combined.items(), (control.name, control.title)])
+    yield from _section("## Combinations", [*combined.items(), (control.name, control.title)])
     for title, module in TOPICS.items():
         rows = list(_rows(module.cases, locks))
         if module is contention_cases:
             confirmation = contention_cases.many_calls(locks[0])
             rows.append((confirmation.name, f"{confirmation.title} (only to confirm a hang)"))
-        yield from _section(f"## {title}", module, rows)
-    through = [(node_cases.EACH_NODE, node_cases.EACH_NODE_TITLE), ("CASE.via-NODE", "the case, through that node")]
-    yield from _section("## Through each node", node_cases, through)
-    yield from _section(
-        "## Sequences of actions", scripts, ((one.code, one.phrase) for one in actions.ACTIONS.values())
-    )
+        yield from _section(f"## {title}", rows)
+    through = [
+        (node_cases.EACH_NODE, f"{node_cases.EACH_NODE_TITLE} (even if `-k` does not select it)"),
+        ("CASE.via-NODE", "a case without faults, through that node of your own cluster"),
+    ]
+    yield from _section("## Through each node", through)
+    yield from _section("## Sequences of actions", ((one.code, one.phrase) for one in actions.ACTIONS.values()))
     yield (
         "A name lists each action after its client, as in `sequence.0acq-1acq-1end`, and `-k` runs any sequence that "
-        "you name in full. Its client 2 has a higher number in the results, where 2 is the further client."
+        "you name in full. Its client 2 has a higher number in the results, where 2 is an extra client that tries "
+        "each held lock."
     )
     added = [("CASE+STEP.REQUEST.FAULT", "the case, with the fault at that request of its step")]
-    yield from _section("## Faults in rarely run code", added_faults, added)
+    yield from _section("## Faults in rarely run code", added)
     yield from _cluster_cases(locks[0])
 
 
@@ -143,7 +142,7 @@ def _cluster_cases(lock: LockUnderTest) -> Iterator[str]:
         "A name ends with the node or role that the fault hits, if it has one. Of the node faults, a library on a "
         f"shipped server gets only {code(*(one.name for one in faults.SHORT))} unless you pass `--thorough`."
     )
-    yield from _section("### Lock states", lock_states, ((one.name, one.title) for one in lock_states.STATES))
+    yield from _section("### Lock states", ((one.name, one.title) for one in lock_states.STATES))
     project = replace(lock.base, deployment=Deployment(commands=(("NAME", ()),), tiers=(Tier(Role.OTHER, ("NAME",)),)))
     built = {
         faults: [*faults.FAULTS, *(replace(one, title=one.title + THOROUGH) for one in faults.pairs())],
@@ -159,11 +158,9 @@ def _cluster_cases(lock: LockUnderTest) -> Iterator[str]:
         own = (one for one in (*named, *built.get(module, ())) if one.name not in listed)
         titles = {one.name: one.title.format("a node") for one in own}
         listed.update(titles)
-        yield from _section(f"### {title}", module, titles.items(), "cluster.{}")
+        yield from _section(f"### {title}", titles.items(), "cluster.{}")
 
 
-def _section(heading: str, module: ModuleType, rows: Iterable[tuple[str, str]], form: str = "{}") -> Iterator[str]:
+def _section(heading: str, rows: Iterable[tuple[str, str]], form: str = "{}") -> Iterator[str]:
     yield heading
-    text = inspect.getdoc(module) or ""
-    yield text if "\n" in text else ""
     yield definitions((form.format(name), title) for name, title in rows)

@@ -18,7 +18,7 @@ def blocks() -> Iterator[str]:
     yield (
         "`fencepost COMMAND --help` prints the same, and `-h` only the main options. Arguments are listed in their "
         "order. `fencepost --install-completion` makes your shell complete commands, options, scenarios, adapters and "
-        "pages. See also the [exit codes](../start/install.md#exit-codes) and "
+        "pages. See also the [exit codes](../explanation/verdicts.md#exit-codes) and "
         "[option defaults](../start/install.md#option-defaults)."
     )
     sections = {

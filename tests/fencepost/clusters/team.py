@@ -15,7 +15,7 @@ from cluster.places.docker.compose import compose_cli
 from cluster.places.docker.engine import has_image
 from cluster.systems import conda
 from tests.docker_engine import compose_engine
-from tests.fencepost.started import ROOT, finish, start
+from tests.fencepost.started import finish, start
 
 PASSWORD = "s3cr3t/p@ss$word"
 WORKLOAD = "workload: {kind: mutex, clients: 2, keys: 1, rate: 20/s, lease: 2s, hold: 100ms..200ms}\n"
@@ -60,18 +60,18 @@ def certificate(folder):
     return tls
 
 
-def example(kind):
-    """Return the first code block of that kind in the guide."""
-    return re.search(rf"```{kind}\n(.*?)```", (ROOT / "docs" / "guides/clusters.md").read_text("utf-8"), re.S)[1]
+def example(name):
+    """Return the text of a scenario in this directory."""
+    return Path(__file__).with_name(f"{name}.yaml").read_text("utf-8")
 
 
 def etcd_project(folder):
-    """Write the project, and the guide's scenario as s.yaml. Return the image."""
+    """Write the project, and its scenario as s.yaml. Return the image."""
     certificate(folder)
     (folder / "data").mkdir()
     (folder / "data").chmod(0o777)
     shutil.copy(Path(__file__).with_name("etcd.compose.yaml"), folder / "compose.yaml")
-    (folder / "s.yaml").write_text(example("yaml compose"))
+    (folder / "s.yaml").write_text(example("etcd-faults"))
     return scratch_image("etcd")
 
 

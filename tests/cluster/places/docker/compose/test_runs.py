@@ -51,7 +51,7 @@ def test_an_audit_is_tied_to_the_image(tmp_path):
 
 @pytest.mark.parametrize("jumps", [True, False])
 def test_a_jump_of_the_wall_clock_of_redis_is_its_known_limit(tmp_path, jumps):
-    scenario = team.example("yaml").replace("image: redis:7.2", REDIS.replace("IMAGE", team.redis_image()))
+    scenario = team.example("redis-clock").replace("image: redis:7.2", REDIS.replace("IMAGE", team.redis_image()))
     (tmp_path / "s.yaml").write_text(scenario if jumps else scenario.partition("nemesis:")[0])
     code, output = team.fencepost(tmp_path, "run", "s.yaml")
     team.assert_no_password(tmp_path, output)
