@@ -22,6 +22,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from cluster.explore.state_copies import InternTable
 from cluster.node.core import Applied
 from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Command, Expire, Expired, Granted, Released, Result
@@ -58,42 +59,30 @@ class HistoryVariables(NamedTuple):
     over: frozenset[int] = frozenset()  # tokens whose lease has ended
 
 
-class InvariantChecker:
+class InvariantChecker(InternTable[HistoryVariables]):
     """Checks the invariants at each step of the model checker.
 
     Each distinct `HistoryVariables` value is stored once, and methods refer to it by its `number`.
     """
 
     def __init__(self, key: str) -> None:
+        super().__init__()
         self._key = key
-        self._numbers: dict[HistoryVariables, int] = {}
-        self._all: list[HistoryVariables] = []
         #: For each applied log: the key's holder initially and after each entry, and the final table.
         self._holders: dict[tuple[Committed, ...], tuple[tuple[int | None, ...], LockTable]] = {}
         self._holders[()] = (None,), LockTable()
         self.nothing = self.number(HistoryVariables())
 
     def __getitem__(self, number: int) -> HistoryVariables:
-        return self._all[number]
-
-    @property
-    def met(self) -> Sequence[HistoryVariables]:
-        return tuple(self._all)
-
-    def number(self, promises: HistoryVariables) -> int:
-        number = self._numbers.get(promises)
-        if number is None:
-            number = self._numbers[promises] = len(self._all)
-            self._all.append(promises)
-        return number
+        return self.values[number]
 
     def holders(self, number: int) -> tuple[int | None, ...]:
-        return self._holders[self._all[number].committed][0]
+        return self._holders[self.values[number].committed][0]
 
     # ---- node events; all may raise InvariantError
 
     def applied(self, number: int, node: str, term: int, log: tuple[int, Sequence[Entry]], one: Applied) -> int:
-        promises = self._all[number]
+        promises = self.values[number]
         at = one.index - 1
         if at < len(promises.committed):
             known = promises.committed[at]
@@ -130,7 +119,7 @@ class InvariantChecker:
         return self.number(promises._replace(committed=committed))
 
     def leads(self, number: int, node: str, term: int, log: tuple[int, Sequence[Entry]]) -> int:
-        promises = self._all[number]
+        promises = self.values[number]
         for other_term, other in promises.leaders:
             if other_term == term and other != node:
                 raise InvariantError("election safety", f"{other} and {node} both lead term {term}")
@@ -151,11 +140,11 @@ class InvariantChecker:
     # ---- client events
 
     def told(self, number: int, token: int) -> int:
-        promises = self._all[number]
+        promises = self.values[number]
         return self.number(promises._replace(told=promises.told | {token}))
 
     def confirmed(self, number: int, token: int) -> int:
-        promises = self._all[number]
+        promises = self.values[number]
         if token not in promises.over:
             if not any(one.result == Granted(token) for one in promises.committed):
                 raise InvariantError(
@@ -166,11 +155,11 @@ class InvariantChecker:
         return self.number(promises._replace(confirmed=promises.confirmed | {token}))
 
     def asked_back(self, number: int, token: int) -> int:
-        promises = self._all[number]
+        promises = self.values[number]
         return self.number(promises._replace(asked_back=promises.asked_back | {token}))
 
     def over(self, number: int, token: int) -> int:
-        promises = self._all[number]
+        promises = self.values[number]
         return self.number(promises._replace(over=promises.over | {token}))
 
     def released(self, number: int, token: int) -> None:

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from cluster.explore.state_copies import freeze, pack, unpack
+from cluster.explore.state_copies import InternTable, freeze, pack, unpack
 from cluster.node.core import Applied, Core
 from cluster.node.members import Members
 from cluster.node.messages import Batch
@@ -107,8 +107,8 @@ class Nodes:
         self._steps: dict[tuple[int, Hashable], Step] = {}
         self._logs: dict[tuple[tuple[int, int], tuple[Entry, ...]], int] = {}
         self.logs: list[tuple[int, tuple[Entry, ...]]] = []  # the index before, and the entries
-        self._message_numbers: dict[PeerMessage, int] = {}
-        self.messages: list[PeerMessage] = []
+        self._sent: InternTable[PeerMessage] = InternTable()
+        self.messages = self._sent.values
 
     def first(self, name: str) -> int:
         """Return the state of a node that has never run."""
@@ -210,7 +210,7 @@ class Nodes:
         after = self._number(node)
         look = self.looks[after]
         led = look.term if look.leads and not (before.leads and before.term == look.term) else None
-        sends = tuple((target, self._message(message)) for target, message in self._outbox)
+        sends = tuple((target, self._sent.number(message)) for target, message in self._outbox)
         return Step(after, sends, tuple(self._answers), tuple(self._applied), led)
 
     def _flush(self, node: Node) -> None:
@@ -243,13 +243,6 @@ class Nodes:
             number = self._numbers[key] = len(self._packed)
             self._packed.append(pack(node))
             self.looks.append(self._look(node))
-        return number
-
-    def _message(self, message: PeerMessage) -> int:
-        number = self._message_numbers.get(message)
-        if number is None:
-            number = self._message_numbers[message] = len(self.messages)
-            self.messages.append(message)
         return number
 
     def _look(self, node: Node) -> NodeSummary:

@@ -16,9 +16,11 @@ import types
 from collections import deque
 from collections.abc import Hashable
 from enum import Enum
-from typing import Any, NamedTuple
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from cluster.node.message_base import Message
+
+Value = TypeVar("Value", bound=Hashable)
 
 #: Statistics that affect no decision, and attributes that are constant within an exploration.
 IGNORED_ATTRIBUTES = frozenset({"counters", "draw", "timing"})
@@ -132,3 +134,18 @@ def _shape(kind: type) -> _Shape:
 
 
 _shapes: dict[type, _Shape] = {}
+
+
+class InternTable(Generic[Value]):
+    """Interns values as consecutive numbers."""
+
+    def __init__(self) -> None:
+        self._numbers: dict[Value, int] = {}
+        self.values: list[Value] = []
+
+    def number(self, value: Value) -> int:
+        number = self._numbers.get(value)
+        if number is None:
+            number = self._numbers[value] = len(self.values)
+            self.values.append(value)
+        return number

@@ -13,12 +13,13 @@ lock before any node's countdown, which starts at the grant, expires.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from cluster.explore.invariants import InvariantChecker, InvariantError, logs_match
 from cluster.explore.node_transitions import Nodes, Step
+from cluster.explore.state_copies import InternTable
 from cluster.node.core import Core
 from cluster.node.messages import VoteRequest
 from cluster.node.protocol import (
@@ -43,7 +44,6 @@ WAIT_MS = 1_000
 #: A session's number is client * SESSIONS_MAX + the client's number of earlier sessions.
 SESSIONS_MAX = 100
 
-Value = TypeVar("Value", bound=Hashable)
 
 #: Ids of interned values; see the module docstring.
 State = tuple[int, ...]
@@ -115,21 +115,6 @@ class Client(NamedTuple):
     session: int = 0
     token: int | None = None
     since: int = 0
-
-
-class InternTable(Generic[Value]):
-    """Interns values as consecutive numbers."""
-
-    def __init__(self) -> None:
-        self._numbers: dict[Value, int] = {}
-        self.values: list[Value] = []
-
-    def number(self, value: Value) -> int:
-        number = self._numbers.get(value)
-        if number is None:
-            number = self._numbers[value] = len(self.values)
-            self.values.append(value)
-        return number
 
 
 class _LinkFullError(Exception):

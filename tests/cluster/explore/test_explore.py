@@ -90,7 +90,7 @@ def test_silence_at_any_time_leads_nowhere_else() -> None:
 
 
 def promised(space: Space) -> set[object]:
-    return set(space.ledger.met)
+    return set(space.ledger.values)
 
 
 def test_a_copy_of_a_core_is_equal_and_lives_by_itself() -> None:
