@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from cluster.places.base import Capability
 from nemesis import kinds
@@ -24,9 +24,9 @@ from nemesis.spec import (
     SHAPES,
     TARGETS,
     FaultSpec,
-    first_start_ns,
     fits,
     needed_by,
+    starts_ns,
     validate,
     with_default_clock,
 )
@@ -78,7 +78,7 @@ def expand(
         if not on:  # no kind is supported here; validation reports that
             continue
         intensity = draws.uniform(0.5, 1.5)
-        for number, start_ns in enumerate(_starts(spec, time_limit_ns)):
+        for number, start_ns in enumerate(starts_ns(spec, time_limit_ns - FOR_NS_MIN)):
             if failovers and number % 2 == 0 and not spec.named_kinds:
                 target = "leader" if has_leader else (nodes[(seed + number // 2) % len(nodes)],)
                 kind, shape = draws.choice(OUTAGES)
@@ -109,15 +109,6 @@ def _kinds_on(
     drawn = [kind for kind in usable if draws.random() < 0.5]
     fitting = [kind for kind in usable if fits(kind, nodes)]
     return drawn if any(kind in fitting for kind in drawn) else draws.sample(fitting, min(1, len(fitting)))
-
-
-def _starts(spec: FaultSpec, time_limit_ns: int) -> Iterator[int]:
-    start_ns = first_start_ns(spec)
-    while start_ns + FOR_NS_MIN <= time_limit_ns:
-        yield start_ns
-        if spec.every_ns is None:
-            return
-        start_ns += spec.every_ns
 
 
 def _draw(on: Sequence[str], spec: FaultSpec, start_ns: int, intensity: float, draws: random.Random) -> FaultSpec:

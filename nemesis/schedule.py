@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
 
-from nemesis.spec import FaultSpec, first_start_ns
+from nemesis.spec import FaultSpec, starts_ns
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ def plan(specs: Iterable[FaultSpec], seed: int, time_limit_ns: int) -> tuple[Pla
     for position, spec in enumerate(specs):
         stream = f"{seed}/{_identity(spec)}/{seen[spec]}"
         seen[spec] += 1
-        for number, start_ns in enumerate(_starts(spec, time_limit_ns)):
+        for number, start_ns in enumerate(starts_ns(spec, time_limit_ns - spec.for_ns)):
             drafts.append((start_ns, position, spec, f"{stream}/{number}"))
     drafts.sort(key=lambda draft: draft[:2])
     return tuple(
@@ -51,12 +51,3 @@ def _identity(spec: FaultSpec) -> str:
     parts: list[object] = [spec.fault, spec.target, spec.shape, spec.at_ns, spec.every_ns, spec.for_ns, spec.cuts]
     parts += [part for part in (spec.options, spec.when) if part]
     return "|".join(str(part) for part in parts)
-
-
-def _starts(spec: FaultSpec, time_limit_ns: int) -> Iterator[int]:
-    start_ns = first_start_ns(spec)
-    while start_ns + spec.for_ns <= time_limit_ns:
-        yield start_ns
-        if spec.every_ns is None:
-            return
-        start_ns += spec.every_ns

@@ -550,6 +550,16 @@ def first_start_ns(spec: FaultSpec) -> int:
     return spec.at_ns if spec.at_ns is not None else spec.every_ns or 0
 
 
+def starts_ns(spec: FaultSpec, latest_ns: int) -> Iterator[int]:
+    """Yield the times at which the fault is due, up to and including `latest_ns`."""
+    start_ns = first_start_ns(spec)
+    while start_ns <= latest_ns:
+        yield start_ns
+        if spec.every_ns is None:
+            return
+        start_ns += spec.every_ns
+
+
 def _listing(names: Collection[str]) -> str:
     return ", ".join(names)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from enum import Enum, auto
 from functools import cache, cached_property
 from itertools import groupby
@@ -13,6 +12,7 @@ from checker.claims.unexpected_exceptions import proper_calls
 from checker.error_reasons import Reason
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.tolerated_faults import is_prompt
+from checker.grouping import grouped
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant
@@ -111,9 +111,7 @@ class Replies:
     @cached_property
     def _during_replacements(self) -> set[int]:
         """The positions of the calls that were not sent because the harness was replacing a library's process."""
-        by_client: defaultdict[int, list[Operation]] = defaultdict(list)
-        for call in self._history.operations:
-            by_client[self._exemptions.impacts.client(call)].append(call)
+        by_client = grouped(self._history.operations, self._exemptions.impacts.client)
         found: set[int] = set()
         for own in by_client.values():
             previous = None
