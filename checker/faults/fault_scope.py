@@ -22,7 +22,6 @@ from checker.verdict import Fault
 FOREVER = 1 << 62
 
 RESTARTS = kinds_with(Effect.RESTARTS)
-DROPS = kinds_with(Effect.DROPS)
 DELAYING_FAULTS = kinds_with(Effect.DELAYS)
 CLOCKS = kinds_with(Effect.SHIFTS_CLOCK)
 _PACKETS = kinds_with(Effect.LOSES_PACKETS)

@@ -80,15 +80,11 @@ class Adapter:
     #: Regular expressions that no line of a node's log may match.
     fail_on_log: tuple[str, ...] = ()
 
-    def usages(self, asynchronous: bool | None = None) -> frozenset[str]:
-        """Return the ways of calling that the adapter supports, such as "thread" or "fork".
-
-        Pass `asynchronous` once a run has shown whether the adapter's calls are asynchronous.
-        """
+    def usages(self) -> frozenset[str]:
+        """Return the ways of calling that the adapter supports, such as "thread" or "fork"."""
         if self.form in ("election", "program"):
             return frozenset(["callback_raises"] if self.form == "election" else [])
-        known = self.asynchronous if asynchronous is None else asynchronous
-        by_mode = {True: ["cancel"], False: ["fork"], None: ["cancel", "fork"]}[known]
+        by_mode = {True: ["cancel"], False: ["fork"], None: ["cancel", "fork"]}[self.asynchronous]
         by_form = ["reuse", "raise"] if self.form == "context" else ["raise"] * ("failing_body" in self.can)
         return frozenset(["thread", "instance", "slow_files", "drop", *by_mode, *by_form])
 

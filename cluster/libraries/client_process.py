@@ -103,8 +103,6 @@ class ClientProcess:
         self.starts_programs = False
         #: So many more acquires are watched to find that out. The first alone may include one-time setup.
         self.acquires_to_watch = 2
-        #: Whether its calls run in an event loop.
-        self.asynchronous = False
         #: Whether it is ready for calls.
         self.opened = False
         #: Whether it is unusable, and must be killed if it is still alive.
@@ -267,7 +265,6 @@ class ClientProcess:
         if self.files is not None and "operation" in message:
             self.files.report(message, partial(self._proceed, message["operation"]))
             return
-        self.asynchronous = message.get("asynchronous", False)
         if "lost" in message:
             self.on_lost(message["lost"])
         elif "blocked" in message:

@@ -372,14 +372,6 @@ class LibraryClients:
         """Return those PIDs, and their descendants'."""
         return [pid for root in self.roots() for pid in process_tree.members(root)]
 
-    @property
-    def asynchronous(self) -> bool:
-        """Whether the adapter's calls run in an event loop.
-
-        If the adapter is a function that returns a context manager, this is known only after the first acquire.
-        """
-        return any(process.asynchronous for process in self._processes.values())
-
     async def kill(self, names: Collection[str]) -> None:
         """Kill these clients, which stay down until `restart`."""
         self._down |= set(names)

@@ -104,7 +104,7 @@ class Scheduler:
     def _send(self, message: Message) -> None:
         if os.getpid() != self._pid:
             os._exit(0)  # the library forked, and this copy is not the client
-        send(self._channel, {**message, "forks": self._forks, "asynchronous": self._loop is not None})
+        send(self._channel, {**message, "forks": self._forks})
 
     def _serve_serially(self) -> None:
         """Make the calls without a reader thread. Leave the first that needs it, or is incomplete, in the channel."""

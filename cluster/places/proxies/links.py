@@ -129,12 +129,6 @@ class Links:
     def cuts(self) -> Sequence[Link]:
         return [link for link, gate in self._gates.items() if gate.cut]
 
-    def forwarded_bytes(self, link: Link) -> int:
-        return self._gates[link].tally.forwarded_bytes
-
-    def held_bytes(self, link: Link) -> int:
-        return self._gates[link].held_bytes()
-
     @contextlib.asynccontextmanager
     async def probe_address(self, link: Link, via: Address | None = None) -> AsyncIterator[Address]:
         """Yield a temporary proxy address for probing `link`. The link's faults affect requests, but not replies.

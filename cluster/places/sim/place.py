@@ -106,7 +106,6 @@ class SimPlace:
         self._nodes: dict[str, SimNode] = {}
         self._links: dict[Link, SimLink] = {}
         self._gateways = {node: Gateway() for node in nodes}
-        self._connections = 0
         self._closed = False
         self._differences: tuple[str, ...] = ()
         self._reached: Coverage | None = None
@@ -149,7 +148,6 @@ class SimPlace:
 
     async def _connect(self, host: str, port: int, protocol: asyncio.Protocol) -> Connection:
         node = self._node(host)
-        self._connections += 1
         index = self.nodes.index(host)
         draws = SplitMix64(self._seed, index, port, self._loop.now)
         gateway = self._gateways[host] if port == CLIENT_PORT else Gateway()

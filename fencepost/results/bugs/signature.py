@@ -17,7 +17,6 @@ from typing import Any
 from cluster import public_names
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.entries import explanation
-from nemesis.kinds import RANDOM
 
 NO_FAULT = "no fault"
 #: The `kind` of a failure of `fencepost test`, whose cases can show several kinds of violation.
@@ -54,11 +53,6 @@ class Signature:
         kind = str((finding.get("data") or {}).get("kind") or "violation")
         return Signature(claim, kind, tuple(faults), system, library)
 
-    @staticmethod
-    def parse(document: Mapping[str, Any]) -> Signature:
-        """Parse a stored signature. Raises KeyError or TypeError."""
-        return Signature(**{**document, "faults": tuple(document["faults"])})
-
     @property
     def id(self) -> str:
         """A short, stable name. The leading letter keeps YAML from reading it as a number."""
@@ -83,25 +77,12 @@ class Signature:
         return replace(other, faults=self.faults) == self and set(self.faults) <= set(other.faults)
 
     @property
-    def cause(self) -> str:
-        """The signature in words, without the lock."""
-        at = " in ".join(filter(None, (self.request, self.call)))
-        faults = " + ".join(self.faults) or NO_FAULT * (not self.situation)
-        if faults == RANDOM and RANDOM in self.situation:
-            faults = ""
-        kind = "" if self.kind in TEST_KINDS else self.kind
-        return " · ".join(filter(None, (self.claim, kind, at, self.situation, faults)))
-
-    @property
     def when(self) -> str:
         """The circumstances for a reader, such as "during a fault (partition)"."""
         at = " in ".join(filter(None, (self.request, self.call)))
         faults = ", ".join(fault for fault in self.faults if fault not in self.situation)
         situation = f"{self.situation} ({faults})" if self.situation and faults else self.situation or faults
         return ", at ".join(filter(None, (situation or NO_FAULT, at)))
-
-    def describe(self) -> str:
-        return f"{self.cause} · {f'{self.library} on {self.system}' if self.library else self.system}"
 
 
 def lock_of(run: RunFolder) -> tuple[str, str]:

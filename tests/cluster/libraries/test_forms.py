@@ -76,7 +76,7 @@ async def test_only_the_call_that_creates_an_instance_reports_that_time(start, t
 @pytest.mark.parametrize("name", first_quick(["Sync", "section", "Async", "ReturnsAsync"], 1))
 @pytest.mark.parametrize("serial", [False, True])
 async def test_context_managers(start, log, name, serial):
-    clients, client = await start(name, serial=serial)
+    _, client = await start(name, serial=serial)
     assert [(await client.acquire(key, 1000, 0)).error for key in ("busy", "false")] == ["held", "held"]
     for raises, line in ((False, "left k"), (True, "left by CriticalSectionError")):
         grant = (await client.using(reuse=True).acquire("k", 1000, 0)).value["grant"]
@@ -84,7 +84,6 @@ async def test_context_managers(start, log, name, serial):
         assert (await client.using(raises=raises, keeps=True).release("k", grant)).type == "ok"
         assert (await client.release("k", grant)).error == "unable"
         assert log().count(line) == 1
-    assert clients.asynchronous == ("Async" in name)
 
 
 @pytest.mark.parametrize("name", ["FailsInside", "FailsBeforeRelease"])

@@ -85,7 +85,7 @@ async def test_bytes_pass_both_ways_and_are_counted(pair: Pair) -> None:
     assert await b_in.readexactly(8) == b"question"
     b_out.write(b"answer")
     assert await a_in.readexactly(6) == b"answer"
-    assert (pair.links.forwarded_bytes(THERE), pair.links.forwarded_bytes(BACK)) == (8, 6)
+    assert (pair.links.counts(THERE).forwarded_bytes, pair.links.counts(BACK).forwarded_bytes) == (8, 6)
 
 
 async def test_cut_bytes_wait_and_go_on_in_order(pair: Pair) -> None:
@@ -95,11 +95,11 @@ async def test_cut_bytes_wait_and_go_on_in_order(pair: Pair) -> None:
     pair.links.set_cuts([THERE])
     a_out.write(b"during ")
     assert await silent(b_in)
-    assert pair.links.held_bytes(THERE) == 7
+    assert pair.links.counts(THERE).held_bytes == 7
     pair.links.set_cuts([])
     a_out.write(b"after")
     assert await asyncio.wait_for(b_in.readexactly(12), PATIENCE_S) == b"during after"
-    assert pair.links.held_bytes(THERE) == 0
+    assert pair.links.counts(THERE).held_bytes == 0
 
 
 async def test_a_cut_is_one_way(pair: Pair) -> None:
@@ -122,7 +122,7 @@ async def test_much_data_survives_cuts_unaltered_and_in_bounded_memory(pair: Pai
     a_out.write(sent)
     await asyncio.sleep(SILENCE_S)
     # Linux doubles what is asked for, for its bookkeeping; the rest waits in the sender.
-    assert 0 < pair.links.held_bytes(THERE) <= 2 * RECEIVE_BUFFER_BYTES
+    assert 0 < pair.links.counts(THERE).held_bytes <= 2 * RECEIVE_BUFFER_BYTES
     assert a_out.transport.get_write_buffer_size() > 0
 
     async def flap() -> None:
@@ -143,21 +143,21 @@ async def test_a_slow_reader_slows_the_writer_down(pair: Pair) -> None:
     total = 32 * 1024 * 1024
     a_out.write(bytes(total))
     await asyncio.sleep(0.3)  # b reads nothing beyond its StreamReader's limit
-    assert pair.links.forwarded_bytes(THERE) < total / 2
+    assert pair.links.counts(THERE).forwarded_bytes < total / 2
     received = 0
     while received < total:
         received += len(await asyncio.wait_for(b_in.read(1 << 20), PATIENCE_S))
-    assert pair.links.forwarded_bytes(THERE) == total
+    assert pair.links.counts(THERE).forwarded_bytes == total
 
 
 async def test_a_new_connection_through_a_cut_link_reaches_the_target_after_mending(pair: Pair) -> None:
     pair.links.set_cuts([THERE])
     _, a_out = await pair.dial()
     a_out.write(b"hello")
-    await eventually(lambda: pair.links.held_bytes(THERE), "the link has taken the call")
+    await eventually(lambda: pair.links.counts(THERE).held_bytes, "the link has taken the call")
     await asyncio.sleep(SILENCE_S)
     assert pair.arrived.empty()
-    assert pair.links.held_bytes(THERE) == 5
+    assert pair.links.counts(THERE).held_bytes == 5
     pair.links.set_cuts([])
     b_in, _ = await asyncio.wait_for(pair.arrived.get(), PATIENCE_S)
     assert await b_in.readexactly(5) == b"hello"
