@@ -604,7 +604,8 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     "`leaders` aims only at those, and `relays` also waits for every failover. `rotations` are "
                     "short relays of any node, with few writes and no further restarts. The cluster recovers "
                     "between faults of `single` nodes, of `all`, `crashes` of one or all, whole `failovers`, and "
-                    "aimed `races`. Except with `single`, `delay` and `disk-slow` are slight and last throughout",
+                    "aimed `races`, which come once each. Except with `single`, `delay` and `disk-slow` are slight and "
+                    "last throughout",
                 ),
                 FIRST: Parameter(
                     Form.SITUATIONS,

@@ -61,8 +61,8 @@ DECKS: Mapping[str, Decks] = {
     # The chain is short because a node that got a snapshot has no log to offer, so one snapshot leads to the next.
     ROTATIONS: replace(_apart(Aim.LEADER, Aim.OTHER, early_ends=(False,)), bursts=(15,), chain=5),
     SINGLE: replace(_apart(Aim.LEADER, Aim.OTHER), is_slowed=False),
-    # Only used if the kinds of fault allow none of the `races`.
-    RACES: _apart(Aim.LEADER),
+    # Only used if the nodes or the kinds of fault allow none of the `races`.
+    RACES: _apart(Aim.ALL),
     ALL_NODES: _apart(Aim.ALL),
     # Nodes restart in parallel, so a crash of all gives a bug in recovery several chances at once.
     CRASHES: _apart(Aim.ALL, Aim.ALL, Aim.LEADER, Aim.OTHER),

@@ -10,11 +10,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
-import statistics
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from functools import partial
 
-from nemesis.faults.partition import CUT_TIMEOUT_S
 from nemesis.kinds import CLOCK, DELAY, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
 from nemesis.spec import FaultSpec
 from nemesis.walk import moves
@@ -55,15 +53,16 @@ class Races:
         self._floods = floods
         self._draws = draws
         self._named = named
-        #: How long the others took to replace each leader.
-        self._elections_s: list[float] = []
+        #: How long the others take to replace a leader, and for how long a race waits for that.
+        self._election_s = 1.0
+        self._patience_s = terrain.failover_s / 2
 
     def deck(self) -> list[Race]:
         """Return the races in their order. Even a short walk measures an election, and then restarts all nodes."""
         needs: dict[Race, set[str]] = {
             self._depose_unawares: {PARTITION},
             self._restart_voters: {KILL},
-            self._lose_new_leader: {PARTITION},
+            self._lose_new_leader: {PARTITION, KILL},
             self._crash_writing_followers: {DISK_STALL, POWER_CUT, KILL},
             self._delay_votes: {DELAY},
             self._deliver_late: {STALL},
@@ -74,10 +73,6 @@ class Races:
         races[2:] = self._draws.sample(races[2:], len(races) - 2)
         return [race for race in races if needs[race].issubset(self._named)]
 
-    @property
-    def _election_s(self) -> float:
-        return statistics.median_low(self._elections_s or [1.0])
-
     async def _depose_unawares(self, leader: str) -> None:
         """The leader is replaced while it waits for its disk. It gets more calls before it notices, and returns."""
         await self._hush([leader])  # a client whose call hangs cannot make another
@@ -86,8 +81,10 @@ class Races:
             stall = await self._faults.inject(
                 FaultSpec(DISK_STALL, (leader,)), partial(self._load.hurry, self._others(leader))
             )
+        began_s = now_s()
         async with self._during(self._cut(leader)):
             await self._successor(leader)
+            self._election_s = now_s() - began_s
             self._load.rush(leader)
             await asyncio.sleep(ARRIVAL_S)
             await self._faults.heal(stall)
@@ -96,12 +93,15 @@ class Races:
         """The leader crashes, and so do the others during their election. They return with different votes."""
         self._load.set_rate(QUIET_RATE)  # a candidate with a shorter log gets no vote anyway
         async with self._during(moves.crash(KILL, (leader,))):
-            await asyncio.sleep(self._draws.uniform(0.3, 0.8) * self._election_s)
+            await asyncio.sleep(self._draws.uniform(0.25, 0.65) * self._election_s)
             crash = await self._faults.inject(moves.crash(KILL, self._others(leader)))
         await self._faults.heal(crash)
 
     async def _lose_new_leader(self, leader: str) -> None:
-        """The next leader is cut off as soon as it is elected. The first returns with a longer, but older log."""
+        """The next leader is cut off after its first grant, and its voters restart.
+
+        They then meet only the first leader, which has a longer but older log, and may believe that it still leads.
+        """
         self._load.set_rate(QUIET_RATE)
         await self._floods.ready(leader)
 
@@ -110,11 +110,15 @@ class Races:
             self._floods.send(leader, FLOOD_CALLS)
 
         first = await self._faults.inject(self._cut(leader), write)
+        await self._watch.any_serves([leader], self._patience_s)
         successor = await self._successor(leader)
+        voters = tuple(node for node in self._others(leader) if node != successor)
         async with self._during(self._cut(successor)):
-            self._floods.ebb(leader)
-            await self._faults.heal(first)
-            await self._successor(successor)
+            async with self._during(moves.crash(KILL, voters)):
+                self._floods.ebb(leader)
+                await self._faults.heal(first)
+            self._load.hush(())
+            await self._watch.any_serves([successor], self._patience_s)
 
     async def _stop(self, leader: str) -> None:
         await self._faults.last(FaultSpec(STOP, (leader,)))
@@ -137,7 +141,7 @@ class Races:
         """A round trip takes about as long as an election, so its answers arrive in the next one."""
         longest_ms = min(DELAY_MS_MAX, round(800 * self._election_s))
         delay = moves.draw(DELAY, tuple(self._terrain.nodes), self._draws, delay=(longest_ms // 3, longest_ms))
-        await self._faults.last(delay, self._draws.uniform(2, 4) * longest_ms / 1000)
+        await self._faults.last(delay, self._draws.uniform(2, 3) * longest_ms / 1000)
 
     async def _deliver_late(self, leader: str) -> None:
         """The leader's connections hang until new ones have carried later writes, and then deliver their data."""
@@ -162,11 +166,8 @@ class Races:
     async def _successor(self, leader: str) -> str:
         """Wait until another node leads or serves. Return the new leader, or a guess."""
         watch, others = self._watch, self._others(leader)
-        self._load.avoid([leader])
         self._load.hush([leader])
-        began_s = now_s() - CUT_TIMEOUT_S  # the evidence of the leader's loss took that long
-        if await watch.any_serves([leader], self._terrain.failover_s / 2, or_leads=True):
-            self._elections_s.append(now_s() - began_s)
+        await watch.any_serves([leader], self._patience_s, or_leads=True)
         return watch.leader if watch.leader in others else self._draws.choice(others)
 
     def _others(self, leader: str) -> tuple[str, ...]:

@@ -10,8 +10,8 @@ Faults on a timer let a cluster repair itself between them, so that a damaged no
    one of the `situations`, which says how its node leaves, what it misses, and how it returns.
 5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. The checker
    decides that. Healing could repair the damage, so the faults stay for as long as in any other stall.
-6. Links and disks are slightly slow throughout, which widens every race. With `steps: races`, each epoch is instead
-   one of the `races`.
+6. Links and disks are slightly slow throughout, which widens every race. With `steps: races`, the walk instead
+   runs each of the `races` once.
 
 A stall, a suspect key or the exit of a node ends the walk, with everything healed.
 """
@@ -93,7 +93,7 @@ class Walk:
         self._bursts, self._prompt_cuts = dealt(decks.bursts, draws), dealt(PROMPT_CUTS, draws)
         self._situations = self._deal_situations() if decks.deals_situations else None
         races = Races(spec.named_kinds, terrain, self._faults, watch, load, self._floods, draws)
-        self._races = itertools.cycle(races.deck() if steps == kinds.RACES else ())
+        self._races = races.deck() if steps == kinds.RACES and minority(len(terrain.nodes)) else []
         #: The kinds that slow the whole walk a little, instead of being drawn.
         self._slowing = [kind for kind in moves.SLIGHT if kind in spec.named_kinds and decks.is_slowed]
         self._away_max = minority(len(terrain.nodes))
@@ -126,9 +126,10 @@ class Walk:
         end_s = now_s() + self._spec.for_ns / 1e9
         async with self._tasks:
             await self._slow_down()
-            while going and (now_s() < end_s or self._owes_measurement()):
-                race = next(self._races, None)
-                going = await self._goes_on(self._epoch() if race is None else self._race(race))
+            for epoch in [partial(self._race, race) for race in self._races] or itertools.repeat(self._epoch):
+                if not (going and (now_s() < end_s or self._owes_measurement())):
+                    break
+                going = await self._goes_on(epoch())
             for _ in range(HANDOVERS):
                 going = going and await self._goes_on(self._hand_over())
             await self._faults.end_lasting(*self._slowing)

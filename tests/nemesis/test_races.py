@@ -6,7 +6,7 @@ import pytest
 
 from fencepost.campaigns.locktest.periods.modes import RACES
 from nemesis.spec import validate
-from tests.nemesis.test_walk import Cluster
+from tests.nemesis.walked_cluster import Cluster
 
 
 def raced(kinds=RACES.main, size=3, seconds=120, **terms):

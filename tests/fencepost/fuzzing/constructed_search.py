@@ -11,7 +11,7 @@ from unittest import mock
 from fencepost.campaigns.locktest import campaign, runner
 from fencepost.campaigns.locktest.clusters import worker
 from fencepost.campaigns.locktest.clusters.cases import Plan
-from fencepost.campaigns.locktest.periods import periods
+from fencepost.campaigns.locktest.periods import modes, periods
 from fencepost.campaigns.locktest.running import case_directories
 from fencepost.campaigns.locktest.running.case_executor import Executor
 from fencepost.campaigns.locktest.running.load import Load
@@ -58,6 +58,7 @@ def searching(started, kinds):
         mock.patch.object(worker, "started", started),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch.object(periods, "usable_kinds", return_value=list(kinds)),
+        mock.patch.object(modes, "is_costly", return_value=False),  # the first cluster gets every kind
         mock.patch.object(Load, "has_room_for_search", lambda _, running, *__: not running),
         mock.patch.object(Executor, "coverage", return_value=[]),
         mock.patch.object(case_directories, "write_reports"),

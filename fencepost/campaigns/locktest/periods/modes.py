@@ -11,9 +11,17 @@ import random
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from cluster.places.base import DISK_FAULTS, SHAPING, Capability
 from nemesis import kinds
 from nemesis.walk.load import FULL_RATE, LOW_RATE
 from nemesis.walk.moves import MOVES, SLIGHT
+
+#: A cluster that is *equipped* for these faults can be several times slower: its disks or links pass through Fencepost.
+COSTLY = DISK_FAULTS | SHAPING | {Capability.CUT_CLIENTS}
+
+
+def is_costly(kind: str) -> bool:
+    return kinds.KINDS[kind].needs in COSTLY
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +41,10 @@ class Mode:
     brief_lease: bool = False
     nodes_min: int = 1
 
+    @property
+    def is_equipped(self) -> bool:
+        return any(map(is_costly, self.main))
+
     def draw_kinds(self, usable: Sequence[str], draws: random.Random, tried: Collection[str] = ()) -> tuple[str, ...]:
         """Return the kinds of fault of one period. Extras that have not been `tried` come first."""
         # Sorting by this key draws without replacement, in proportion to the weights.
@@ -41,15 +53,16 @@ class Mode:
         return tuple(kind for kind in usable if kind in chosen) or tuple(usable)
 
 
-_SLOW_OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE, *SLIGHT
+_OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE
+_SLOW_OUTAGES = *_OUTAGES, *SLIGHT
 _UNSYNCED = kinds.POWER_CUT, kinds.DISK_STALL
 #: Measures a failover. Its cuts outlast the lease, while holders renew and check.
 FAILOVERS = Mode(kinds.FAILOVERS, 5, _SLOW_OUTAGES, brief_lease=True)
 CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
-#: Long enough for each of the `races`.
+#: Ends once each of the `races` has run.
 RACES = Mode(
     kinds.RACES,
-    40,
+    60,
     (kinds.KILL, kinds.PARTITION, kinds.STOP, kinds.CLOCK, kinds.STALL, *_UNSYNCED, *SLIGHT),
     failovers=24,
 )
@@ -57,7 +70,7 @@ EPOCHS = Mode(
     kinds.MIXED, 50, (*_SLOW_OUTAGES, *_UNSYNCED), (kinds.CLOCK, kinds.COMMAND, kinds.TRANSFER), count=2, failovers=16
 )
 #: Deals the `situations`. A real cluster manages few epochs, and mixed ones spend most on other things.
-SITUATIONS = Mode(kinds.RELAYS, 35, _SLOW_OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=12)
+SITUATIONS = Mode(kinds.RELAYS, 45, _OUTAGES, (kinds.CLOCK, kinds.COMMAND), count=2, failovers=12)
 #: The same with leases that end while a node is away.
 EXPIRIES = Mode(kinds.RELAYS, 30, _SLOW_OUTAGES, failovers=5, brief_lease=True)
 #: With two nodes away, one may return under a leader that has itself caught up meanwhile. Kills cause no TCP backoff.
@@ -67,5 +80,8 @@ LEASES = Mode(kinds.ALL_NODES, 12, (kinds.CLIENT_KILL, kinds.CLIENT_PAUSE, *SLIG
 _OTHERS = tuple(kind for kind in MOVES if kind in SLIGHT or kind not in (*EPOCHS.main, *LEASES.main))
 HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, count=4, rate=50)
 
-#: The order in which the clusters of a search take their periods, again and again.
-LAP = RACES, ROTATIONS, LEASES, SITUATIONS, CRASHES, RACES, EXPIRIES, ROTATIONS, EPOCHS, HINDRANCES
+_PLAIN = ROTATIONS, SITUATIONS, CRASHES
+#: A search runs the opening, and then repeats the lap. Modes for one sort of cluster stay together, since there may be
+#: room for only one.
+OPENING = RACES, LEASES, *_PLAIN
+LAP = RACES, EXPIRIES, RACES, LEASES, EPOCHS, HINDRANCES, EPOCHS, HINDRANCES, *_PLAIN, *_PLAIN

@@ -2,13 +2,12 @@
 
 1. The search begins with a brief period without faults, to see that the lock works at all.
 2. Until a failover has been measured, a period has only whole failovers.
-3. Then the periods follow the lap of `modes`.
+3. Then the periods follow the order of `modes`.
 4. After a period with a short lease, one without faults demands the keys that were abandoned.
 """
 
 from __future__ import annotations
 
-import itertools
 import random
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
@@ -43,6 +42,8 @@ class Cluster:
     kinds: Sequence[str]
     is_trial: bool
     abandoned: AbandonedKeys
+    #: Which of the modes it runs; None for all.
+    is_equipped: bool | None
     booting: bool = True
     is_at_full_rate: bool = False
     is_ending: bool = False
@@ -70,7 +71,8 @@ class Chooser:
         self._plan = plan
         self._replays = replays
         self.measurements = Measurements(declared_s=plan.base.recovery_ns / 1e9)
-        self._lap = itertools.cycle(mode for mode in modes.LAP if mode.nodes_min <= len(plan.nodes))
+        #: The modes that come next. Each cluster takes the first of its own sort.
+        self.due = self._fitting(modes.OPENING)
         #: How long the first cluster took to start.
         self.boot_s = 0.0
         promises = plan.subject.promises
@@ -114,7 +116,14 @@ class Chooser:
             return self._suspect
         if outages(cluster.kinds) and not self.measurements.has_failover:
             return modes.FAILOVERS
-        return next(self._lap)
+        mode = next(mode for mode in self.due if cluster.is_equipped in (None, mode.is_equipped))
+        self.due.remove(mode)
+        if not any(other.is_equipped == mode.is_equipped for other in self.due):
+            self.due += self._fitting(modes.LAP)
+        return mode
+
+    def _fitting(self, order: Sequence[Mode]) -> list[Mode]:
+        return [mode for mode in order if mode.nodes_min <= len(self._plan.nodes)]
 
     def demand(self, cluster: Cluster, number: int) -> Period | None:
         """Return the period that demands the keys abandoned up to period `number`; None if none are due."""

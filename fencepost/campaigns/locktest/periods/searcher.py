@@ -1,7 +1,7 @@
 """Runs the periods of a search, on as many clusters at once as the machine or the Dask workers carry.
 
-A cluster lives until a period may have damaged it. A symptom that its own cluster did not confirm gets new clusters,
-on which to recur.
+A cluster lives until a period may have damaged it. Some get faulty disks and links, which slow them down. If only
+one fits, the two sorts take turns. A symptom that its own cluster did not confirm gets new clusters, on which to recur.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from fencepost.campaigns.locktest.clusters.cases import Plan, cluster_of
 from fencepost.campaigns.locktest.judging import confirmation
 from fencepost.campaigns.locktest.judging.attempt import Attempt, headline
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, with_nodes
-from fencepost.campaigns.locktest.periods import periods, quorum
+from fencepost.campaigns.locktest.periods import modes, periods, quorum
 from fencepost.campaigns.locktest.periods.abandoned_keys import AbandonedKeys
 from fencepost.campaigns.locktest.periods.next_period import CLUSTER_PERIODS_MAX, Chooser, Cluster, Period
 from fencepost.campaigns.locktest.periods.periods import SHORTEST_S
@@ -142,16 +142,28 @@ class Searcher:
             kinds: Sequence[str] = listed(trial)
         elif not (self._explores() or self._repeats):
             return None
-        else:
+        elif self.spec.kinds is not None or self._repeats or self._wants_equipped():
             kinds = self._kinds
+        else:
+            kinds = [kind for kind in self._kinds if not modes.is_costly(kind)]
         self.totals.clusters = number
         abandoned = AbandonedKeys(self.plan.subject.promises)
-        return Cluster(number, kinds, trial is not None, abandoned)
+        has_two_sorts = self.spec.kinds is None and any(map(modes.is_costly, self._kinds))
+        is_equipped = any(map(modes.is_costly, kinds)) if has_two_sorts else None
+        return Cluster(number, kinds, trial is not None, abandoned, is_equipped)
 
-    def _gives_way(self) -> bool:
-        """Return whether a cluster should end for lack of CPU."""
-        staying = sum(not one.is_ending for one in self.clusters)
-        return staying > 1 and self._executor.load.has_too_many(staying)
+    def _gives_way(self, cluster: Cluster) -> bool:
+        """Return whether the cluster should end: for lack of CPU, or so that one of the other sort can start."""
+        staying = [one for one in self.clusters if not one.is_ending]
+        if len(staying) > 1 and self._executor.load.has_too_many(len(staying)):
+            return True
+        is_missing = not any(one.is_equipped in (None, self._chooser.due[0].is_equipped) for one in staying)
+        return is_missing and cluster is staying[-1]
+
+    def _wants_equipped(self) -> bool:
+        equipped = sum(bool(one.is_equipped) for one in self.clusters)
+        plain = len(self.clusters) - equipped
+        return self._chooser.due[0].is_equipped if equipped == plain else equipped < plain
 
     def _next_trial(self) -> Kinds | None:
         for bug, reduction in self.log.reductions.items():
@@ -278,10 +290,10 @@ class Searcher:
         if cluster.is_trial:
             if not self.log.has_unconfirmed():
                 return None
-        elif self._repeats:
+        elif self._repeats and set(cluster.kinds) >= set(self._kinds):
             case = self._repeats.pop()  # the quorum may have been measured since
             return Period(replace(case, scenario=replace(case.scenario, quorum=self.plan.base.quorum)))
-        elif not self._explores() or self._gives_way():
+        elif not self._explores() or self._gives_way(cluster):
             return None
         else:
             self._periods_left -= 1

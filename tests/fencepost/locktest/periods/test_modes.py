@@ -16,7 +16,7 @@ from tests.fencepost.locktest.stories import nemesis
 
 def test_every_kind_of_fault_gets_its_turn():
     draws, tried = random.Random(0), set()
-    for mode in 3 * modes.LAP:
+    for mode in 2 * modes.LAP:
         tried.update(mode.draw_kinds(list(MOVES), draws, tried))
     assert tried == set(MOVES)
 

@@ -1,6 +1,7 @@
 """The decisions of a search on a cluster. Its periods' histories are constructed; all rules are the real ones."""
 
 import asyncio
+from collections import defaultdict
 from dataclasses import replace
 from pathlib import Path
 
@@ -53,6 +54,13 @@ def test_periods_with_an_exempt_overlap_stay_on_disk_up_to_a_limit(monkeypatch, 
     assert len(list(Path(result.folder).glob("cases/*"))) == len(result.runs) + min(room, 3)
 
 
+def test_the_first_cluster_has_faulty_disks_and_then_takes_turns_with_a_plain_one():
+    had = defaultdict(set)
+    _, names = search(lambda number, kinds: had[number].update(kinds), periods=6)
+    equipped = {names[number].split(".")[1] for number, kinds in had.items() if "power-cut" in kinds}
+    assert equipped == {"1", "3"}
+
+
 def test_clusters_end_until_the_machine_carries_the_others():
     def room(names):
         def limit():
@@ -67,7 +75,7 @@ def test_clusters_end_until_the_machine_carries_the_others():
             "wait": wait,
         }
 
-    result, names = search(periods=10, room=room)
+    result, names = search(periods=10, room=room, kinds=("kill",))  # so no cluster ends for one of another sort
     clusters = [name.split(".")[1] for name in names]
     assert (result.exit_code, set(clusters[:6])) == (0, {"1", "2", "3"})
     assert clusters[6:] == sorted(clusters[6:])
