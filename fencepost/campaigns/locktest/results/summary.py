@@ -32,7 +32,7 @@ def show_confirmed(failure: Failure, console: Console) -> None:
     blamed = failure.source.frames[:1] if failure.source and failure.source.is_proven else ()
     place = "".join(f"  {frame.file}:{frame.line}" for frame in blamed)
     room = max(WIDTH - 5 - len(place), WIDTH // 2)
-    kind = failure.kind if failure.diagnosis is None else failure.diagnosis.name
+    kind = failure.kind if failure.diagnosis is None else (failure.diagnosis.heading or failure.diagnosis.name)
     what = textwrap.shorten(f"{plain(kind)}: {bug_entries.when(failure)}", room, placeholder=" ...")
     console.print(Text.assemble(("FAIL ", "bold red"), indented(what + place)), soft_wrap=True)
 
@@ -83,7 +83,7 @@ def _tables(test: LockTestResult) -> Iterator[Table]:
 
 def _footer(test: LockTestResult) -> Iterator[Row]:
     if untolerated := [str(part.id) for part in test.parts if not part.tolerated and not part.promise]:
-        where = "--accepted FILE" if test.search is None else "in a suite"
+        where = "--accepted FILE" if test.search is None else "a suite's --accepted FILE"
         yield "Next", f"`{in_store(['explain', untolerated[0]], Path(test.folder).parent.parent)}`"
         yield "Accept", f"`{accepted.line(untolerated[0])}` ({where})"
     yield "Report", str(Path(test.folder, "report.html"))
