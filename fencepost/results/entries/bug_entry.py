@@ -40,6 +40,8 @@ CALLERS_MAX = 3
 LOGS_MAX = 3
 #: A short entry keeps its context if that has no more lines than this.
 CONTEXT_MAX = 2
+#: Without a cause, it also keeps this many lines amid its proof, since one of them usually did the damage.
+AMID_MAX = 4
 PROOF = "> "
 CLIENT, SERVER = "client", "server"
 _THROUGH, _CALLED_FROM = "through ", "called from "
@@ -148,7 +150,12 @@ class BugEntry:
     @property
     def brief(self) -> BugEntry:
         """The entry without the context in which its proof would be lost."""
-        kept = [(step, one) for step, one in zip(self.steps, self.evidence, strict=False) if not one.context]
+        marked = [place for place, step in enumerate(self.marked_steps) if step.startswith(PROOF)] or [0]
+        amid = [one for one in self.evidence[marked[0] : marked[-1]] if one.context]
+        if self.cause or len(amid) > AMID_MAX:
+            amid = []
+        lines = zip(self.steps, self.evidence, strict=False)
+        kept = [(step, one) for step, one in lines if not one.context or one in amid]
         if (omitted := len(self.evidence) - len(kept)) <= CONTEXT_MAX or not kept:
             return self
         steps, evidence = zip(*kept, strict=True)
