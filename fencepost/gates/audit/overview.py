@@ -21,7 +21,7 @@ _EFFECTS = (FAILOVERS, FULL_CRASHES)
 #: By the mark that needs it.
 _NOTES = {
     "*": "* beside other kinds of fault, any of which may be the cause",
-    ": ": "after the colon: the chances, which are calls whose wrong answer would have been reported",
+    ": ": "after the colon: the chances, which are calls that tested whether the guarantee survived the fault",
     "(": "in parentheses: how many hit the leader",
     ", ": "seconds: the longest time without a successful call",
     "not tested": "not tested: no call after the fault had a chance to violate this",
