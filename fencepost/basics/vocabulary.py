@@ -25,37 +25,38 @@ _SYNONYMS = {"wrong": "broken", "ok": "held", "not judged": "not exercised"}
 OUTCOMES = {"ok": "succeeded", "fail": "refused", "info": "outcome unknown"}
 _GROUPS_OF_CHECKS = {AuditColumn.ANSWERS.value: "consistency", AuditColumn.SERVES.value: "liveness"}
 
-#: The usual fix, by the heading of the mistake in the manual.
+#: The requirement that a mistake violates, by its stored name. A run does not show which part of the code is missing.
 FIXES = {
-    "check then act": "check and write in one server step: a script, a transaction or a condition",
-    "release without an owner check": "store a random owner per acquire; compare and delete in one server step",
-    "renewal without an owner check": "store a random owner per acquire; check and extend atomically; report a refusal",
-    "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
-    "an empty lock file": "write the owner to a temporary file and link() it into place, so that it is never empty",
-    "a grant without a write": "a read does not take the lock: succeed only after this acquire's own write",
-    "an unlock on another connection": "keep one connection out of the pool from the lock to the unlock",
-    "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
-    "failing open": "let the error propagate, and report success only after an explicit yes",
-    "an election that ends silently": "call the stop callback in a `finally` block around the renewal loop",
-    "no local deadline": "keep a local monotonic deadline, one lease after the last successful renewal was sent",
-    "client clocks": "let the server's clock end a lease, and time renewals on a monotonic clock",
-    "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
-    "a lease that starts before the wait": "give a waiter its whole lease, counted from its grant",
-    "a session without a heartbeat": "renew the session in the background, several times within its timeout",
+    "check then act": "a write must take effect only if the lock is still in the state that the call saw",
+    "release without an owner check": "each grant must record its own owner, and a release must free only that grant",
+    "renewal without an owner check": "a renewal must succeed, or change the lock, only while its own grant holds it",
+    "a deleted lock file": "a client must not count as the holder of a file that has been deleted",
+    "an empty lock file": "a lock file must not be taken for stale while its creator is still writing it",
+    "a grant without a write": "an acquire must succeed only if its own write took the lock",
+    "an unlock on another connection": "the unlock must use the connection that took the lock",
+    "blind retry": "a request may be retried only if the call is still right when both attempts take effect",
+    "failing open": "a call must report success only if the server has confirmed it",
+    "an election that ends silently": "a leader must be told when its campaign ends, also after an exception",
+    "no local deadline": "a holder must not trust its lock for more than a lease after its last confirmed request",
+    "client clocks": "the end of a lease must not depend on a client's wall clock",
+    "a token drawn outside the lock": "tokens must rise in the order of the grants, even if an acquire is overtaken",
+    "a lease that starts before the wait": "a waiter must get its whole lease, counted from its grant",
+    "a session without a heartbeat": "a live client must renew its session within the session's timeout",
     # Only the stored tests of earlier releases name these.
     "a refused acquire that writes": "change the lock and its expiry only if this acquire got it",
     "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",
 }
-#: The fixes that differ for a file lock, which has no server to make a step atomic.
-FILE_FIXES = {
-    "check then act": "the file can change after the check: check and change it under one flock() of a guard file",
-    "release without an owner check": "remove the file only if it still names you, under one flock() of a guard file",
-    "renewal without an owner check": "check the owner and extend the lease under one flock() of a guard file",
-    "client clocks": "take a lock over only after seeing it unchanged for a lease, on a monotonic clock",
-    "a token drawn outside the lock": "draw the token while holding the lock",
+#: The manual's heading for each mistake whose stored name is only one of the mechanisms that fit its evidence.
+HEADINGS = {
+    "check then act": "acting on stale state",
+    "release without an owner check": "release of a lost lock",
+    "renewal without an owner check": "renewal of a lost lock",
+    "a lease that starts before the wait": "a short lease after a wait",
+    "blind retry": "a repeated request",
+    "no local deadline": "trusting an expired lease",
+    "a token drawn outside the lock": "tokens out of order",
 }
-REFUSE_LATE_RENEWAL = "let a renewal succeed only while its acquire still owns the lock"
-CREATE_EXCLUSIVELY = 'create the file exclusively, with open(path, "x") or O_EXCL, so that a second creation fails'
+CREATE_EXCLUSIVELY = "an acquire must fail if the holder's file exists, as a creation with O_EXCL does"
 
 
 def state(name: str) -> str:

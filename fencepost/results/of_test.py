@@ -156,7 +156,8 @@ def _limits(test: LockTestResult) -> Iterator[Gap]:
 
 def _why_untested(test: LockTestResult, row: str) -> str:
     if row in test.unexercised:
-        return "no case had a verdict"
+        is_partial = any(case.fault == row and case.state is not State.NOT_EXERCISED for case in test.cases)
+        return "those of its cases that had no verdict" if is_partial else "no case had a verdict"
     return f"no case was run ({plain(test.left_out_reasons.get(row, 'the test ended first'))})"
 
 

@@ -301,7 +301,7 @@ class RecordedPhases:
         if self._is_overdue:
             cut[CUT_SHORT] = f"the final calls did not finish within {final_budget_s(self._scenario):.0f} s"
         elif self._interrupts.enough not in (None, TIME_WAS_UP, STORY_WAS_PLAYED):
-            cut[CUT_SHORT] = "the run stopped early at a violation that its whole history does not show; run it again"
+            cut[CUT_SHORT] = "the run stopped early at a suspected violation; if none is reported, run it again"
         sizes = {"clients": len(self._clients.all_threads), "nodes": len(self._place.nodes)} if name == "main" else {}
         self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **sizes})
 

@@ -39,13 +39,20 @@ def _of_mistake(blame: Blame, mistake: mistakes.Mistake) -> Culprit | None:
         return None
     if request is None:
         return None if blame.late_renewal is None else Culprit(blame.late_renewal)
-    is_ignored_failure = mistake.name == mistakes.FAILING_OPEN or request is blame.stray_unlock
-    if is_ignored_failure or not blame.changed_nothing(request):
+    # These mistakes are in how the request was sent or its result was used, whatever it did to the lock.
+    if mistake.name in (mistakes.FAILING_OPEN, mistakes.BLIND_RETRY) or request is blame.stray_unlock:
         return Culprit(call, request)
-    # The fault hit a check, and the write that relied on it did the harm.
-    later = (write for write in (blame.writes(call) if call else ()) if write.index > request.index)
-    acts = (write for write in later if not blame.is_harmless(write) and blame.reply(write) != "QUEUED")
-    return next((Culprit(call, act) for act in acts), None)
+    if mistake.name == mistakes.EARLY_TOKEN and not blame.changed_nothing(request):
+        return Culprit(call, request)
+    if removal := mistakes.locked_file_removal(blame):
+        return Culprit(*removal)
+    # The fault may have hit a check, and then a write after the other client's grant did the harm.
+    race = mistakes.interleaving(blame)
+    first = max(request.index, race[-1].index if race else 0)
+    writes = (write for write in (blame.writes(call) if call else [request]) if write.index >= first)
+    acts = [write for write in writes if not blame.changed_nothing(write) and blame.reply(write) != "QUEUED"]
+    # A reply such as 200 shows no change, so it counts only if no other request can have made one.
+    return next((Culprit(call, act) for act in acts if blame.changed_lock(act) or len(acts) == 1), None)
 
 
 def _freeing_acquire(blame: Blame) -> Culprit | None:

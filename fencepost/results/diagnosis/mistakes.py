@@ -41,11 +41,13 @@ FAILING_OPEN = "failing open"
 UNCHECKED_RELEASE = "release without an owner check"
 UNCHECKED_RENEWAL = "renewal without an owner check"
 UNWRITTEN = "a grant without a write"
+BLIND_RETRY = "blind retry"
+EARLY_TOKEN = "a token drawn outside the lock"
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
 
 class Mistake(msgspec.Struct, frozen=True):
-    """A well-known mistake that the evidence matches. `name` is a heading in the manual; `seen` is that evidence."""
+    """A well-known mistake that the evidence matches. `name` is stored, and not shown; `seen` is that evidence."""
 
     name: str
     seen: str
@@ -61,14 +63,13 @@ class Mistake(msgspec.Struct, frozen=True):
 
     @property
     def page(self) -> str:
-        return f"mistakes#{self.name.replace(' ', '-')}"
+        return f"mistakes#{vocabulary.HEADINGS.get(self.name, self.name).replace(' ', '-')}"
 
     def explaining(self, entry: _Entry) -> _Entry:
         """Return a `BugEntry` with this mistake as its cause, and the usual fix. An unproven one gives only a note."""
         if not self.is_proven:
             return replace(entry, seen=vocabulary.plain(self.seen))
-        fixes = vocabulary.FIXES | vocabulary.FILE_FIXES if self.on_files else vocabulary.FIXES
-        fix = self.fix or fixes.get(self.name, self.name)
+        fix = self.fix or vocabulary.FIXES.get(self.name, self.name)
         if self.sentence:
             entry = replace(entry, sentence=self.sentence)
         return replace(entry, cause=vocabulary.plain(self.seen), fix=fix, docs=self.page)
@@ -196,7 +197,15 @@ def _check_then_act(blame: Blame) -> str | None:
 
 
 def _interleaved(blame: Blame) -> str | None:
-    """Describe another client's grant between two different requests of the call at fault, if there was one."""
+    if blame.call is None or (found := interleaving(blame)) is None:
+        return None
+    check, grant, act = found
+    between = f"{check.label} and {act.label}"
+    return f"client {blame.client(grant)} acquired the lock between {between} of {blame.named(blame.call)}"
+
+
+def interleaving(blame: Blame) -> tuple[Record, Operation, Record] | None:
+    """Return two different requests of the call at fault, with another client's grant between them."""
     if (call := blame.call) is None or not (is_safety(blame.finding.claim) or call.f == "renew"):
         return None
     if blame.unwritten_grant is not None:
@@ -213,8 +222,7 @@ def _interleaved(blame: Blame) -> str | None:
             continue
         was_read = blame.reply_arrival(check) is not None  # a request that failed was no check
         if was_read and check.label != act.label and (blame.is_harmless(check) or not takes_permit):
-            between = f"{check.label} and {act.label}"
-            return f"client {blame.client(other)} acquired the lock between {between} of {blame.named(call)}"
+            return check, other, act
     return None
 
 
@@ -330,8 +338,8 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "no local deadline": _no_deadline,
     UNWRITTEN: _grant_without_write,
     FAILING_OPEN: _failing_open,
-    "blind retry": _blind_retry,
-    "a token drawn outside the lock": _token_outside_lock,
+    BLIND_RETRY: _blind_retry,
+    EARLY_TOKEN: _token_outside_lock,
     "a deleted lock file": _deleted_file,
     "an empty lock file": _empty_file,
     CHECK_THEN_ACT: _check_then_act,
@@ -369,7 +377,7 @@ def _in_detail(mistake: Mistake, blame: Blame) -> Mistake:
         return msgspec.structs.replace(mistake, is_proven=False)
     renewal = blame.late_renewal if mistake.name == UNCHECKED_RENEWAL and not blame.on_files else None
     if renewal is not None and not any(map(blame.changed_lock, blame.writes(renewal))):
-        mistake = msgspec.structs.replace(mistake, fix=vocabulary.REFUSE_LATE_RENEWAL, may_be_server=True)
+        mistake = msgspec.structs.replace(mistake, may_be_server=True)
     if mistake.name == CHECK_THEN_ACT and blame.second_creation is not None:
         return msgspec.structs.replace(mistake, fix=vocabulary.CREATE_EXCLUSIVELY)
     if blame.details.crossed_renewal is not None and blame.late_renewal is not None:  # only its request shows that

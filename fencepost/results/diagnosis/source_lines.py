@@ -91,7 +91,7 @@ def _missed_failover(blame: Blame, traces: Traces) -> Line | None:
     observed = Observation(
         f"{failover.new} had taken over, but {blame.named(call)} kept connecting to {last.detail}:"
         f" {len(futile)} times in the next {seconds(last.time - failover.since_ns)}",
-        "look the primary up again before each retry",
+        "after a failover, a retry must reach the new primary",
     )
     return Line(client, last, f"kept connecting to {last.detail}", True, observed)
 
@@ -195,7 +195,7 @@ def _despite_failure(found: Culprit, entry: Entry, during: Sequence[Entry], blam
         return None
     failed = f"{ignored.detail} returned False" if ignored.kind == line_trace.REFUSAL else ignored.detail
     did = f"went on after {failed}, and {blame.named(call)} succeeded"
-    observed = Observation(hint="raise, or keep waiting, when the attempt to take the lock fails")
+    observed = Observation(hint="an acquire must not succeed when its attempt to take the lock fails")
     return Line(client_name(blame.client(call)), ignored, did, True, observed)
 
 

@@ -218,7 +218,8 @@ class BugEntry:
     def lines(self, prefix: str = "", *, verbose: bool = False, width: int = WIDTH) -> Iterator[str]:
         """Yield the entry for a terminal, with control characters escaped. `prefix` is a text such as "1. "."""
         yield from wrapped(prefix, self.sentence, width)
-        shown = self if verbose else replace(self.brief, logs=self.logs[:LOGS_MAX]).with_few_callers()
+        best_logs = tuple(sorted(self.logs[:LOGS_MAX], key=_logged_s))
+        shown = self if verbose else replace(self.brief, logs=best_logs).with_few_callers()
         for place, (name, text) in enumerate(shown.rows()):
             label = " " * len(prefix) + (name and f"{name}:").ljust(8)
             if name == "Docs":  # here, the reader can start Fencepost as this process was started
@@ -249,6 +250,10 @@ class BugEntry:
             lines.append(f"- **{name}:** {shown}" if name else f"  - {shown}")
         lines += _block("With the other events:", self.marked_steps if brief.steps != self.steps else ())
         return "\n".join([*lines, *_block("Calls and requests:", self.drawing)]).strip("\n") + "\n"
+
+
+def _logged_s(line: str) -> float:
+    return float(time[0]) if (time := re.match(r"\d+\.\d+", line)) else 0
 
 
 def _block(title: str, lines: Sequence[str]) -> list[str]:

@@ -15,6 +15,7 @@ from checker.claims import ghost_locks, semaphore_permits
 from checker.faults import unseen_syncs
 from checker.grouping import grouped
 from checker.history import NEMESIS, OPEN, History, Operation
+from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import STACK
 from checker.timeline import NANOSECONDS
 from checker.unknown_outcomes import settle
@@ -105,6 +106,10 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
     }
     if (blame := found.blame) and blame.targeted and (hit := blame.sender(blame.targeted)) and hit.key == finding.key:
         suspects |= {hit.index} if hit.index < max(needed, default=0) else set()
+    # Without its own grant, a release or a renewal would look like that of a client that never held the lock.
+    for grant, own in calls_by_grant(cluster.history.by_key.get(finding.key or "", []), ("release", "renew")).items():
+        if any(call.index in suspects and call.index not in needed for call in own):
+            suspects.add(grant)
     seen = facts.of_violation(finding, cluster, run.wire, found.diagnosis, suspects)
     entry = replace(
         entry,

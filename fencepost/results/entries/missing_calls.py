@@ -71,9 +71,9 @@ def _renewals(cited: Collection[int], finding: Finding, view: HistoryView) -> se
     found = set()
     for grant in (grant for grant in view.grants if grant.index in cited and grant.lease is not None):
         before, after = renewals.around(grant.renewals, seen)
-        # The last holder's later renewals add nothing: its grant is the violation.
-        is_last = last is None or grant.index == last.index
-        found |= {call.index for call in (before, None if is_last else after) if call is not None}
+        # The last holder's later renewals add nothing: its grant is the violation. Nor do those of a stuck lock.
+        is_complete = last is None or grant.index == last.index or not is_safety(finding.claim)
+        found |= {call.index for call in (before, None if is_complete else after) if call is not None}
     return found
 
 

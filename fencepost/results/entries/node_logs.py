@@ -154,8 +154,7 @@ def new_lines(
         known = {message.process for message in kind if message.is_old}
         during = [message for message in kind if not message.is_old]
         new = [message for message in during if message.process not in known]
-        if during:
-            line = _folded(new or during, until_ns)
+        for line in _folded(new or during, until_ns):
             if (new and not line.is_late) or _is_grave(line.entry):
                 ranked.append((_rank(line, is_new=bool(new), is_first=not known), line))
             is_repeat = bool(new) and any(source == line.source for source, _ in known)
@@ -291,10 +290,15 @@ def _without_random_words(kinds: dict[str, list[_Message]]) -> list[list[_Messag
     return [merged[name] for name in kinds if name in merged]
 
 
-def _folded(messages: Sequence[_Message], until_ns: int) -> Line:
-    (source, _), _, first = min(messages, key=lambda message: message.entry.time)
-    others = tuple(sorted({message.process[0] for message in messages} - {source}))
-    return Line(source, replace(first, count=sum(one.entry.count for one in messages)), others, first.time > until_ns)
+def _folded(messages: Sequence[_Message], until_ns: int) -> Iterator[Line]:
+    """Yield the first line of a kind. A node that it names has its own line, or it would seem to speak of itself."""
+    while messages:
+        (source, _), _, first = min(messages, key=lambda message: message.entry.time)
+        named = set(re.findall(r"[\w-]+", first.text)) - {source}
+        alike = [message for message in messages if message.process[0] not in named]
+        others = tuple(sorted({message.process[0] for message in alike} - {source}))
+        yield Line(source, replace(first, count=sum(one.entry.count for one in alike)), others, first.time > until_ns)
+        messages = [message for message in messages if message.process[0] in named]
 
 
 def _is_grave(entry: Entry) -> bool:

@@ -10,6 +10,7 @@ those if the same check failed again, and gets the cause that they show.
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -101,6 +102,9 @@ def add_lines(outcome: Outcome, rerun: RunFolder) -> None:
     folder = outcome.folder
     traced = bug_entry.read(rerun.path)
     recorded = folder.wire.exists()
+    for file in (rerun.history, rerun.wire):  # the evidence of what is copied
+        if file.exists():
+            shutil.copyfile(file, folder.path / f"rerun-{file.name}")
     bug_entry.write(folder.path, [with_line(one, traced, recorded=recorded) for one in bug_entry.read(folder.path)])
     events = checker.read(folder.history).events
     bug_report.write(folder, outcome.to_dict(), events)
@@ -145,6 +149,4 @@ def _steps_with_requests(entry: BugEntry) -> list[str]:
     """Return a rerun's requests under a heading, with its faults and leaders, which may be on other nodes."""
     if not any(evidence.requests for evidence in entry.evidence):
         return []
-    lines = zip(entry.marked_steps, entry.evidence, strict=True)
-    steps = (step for step, evidence in lines if evidence.requests or not evidence.context)
-    return ["a second run failed too, and recorded [request -> reply]:", *steps]
+    return ["a second run failed too, and recorded [request -> reply]:", *entry.brief.marked_steps]

@@ -304,7 +304,7 @@ def test_a_run_on_a_server_gets_its_line_from_a_second_run_that_is_not_kept(tmp_
         assert done.returncode == 1, done
         texts = done.stdout, latest.issue.read_text(), latest.report.read_text()
         assert ["deletes.py:15 in release" in text for text in texts] == [True] * 3, done
-        assert [entry.docs for entry in bug_entry.read(latest.path)] == ["mistakes#release-without-an-owner-check"]
+        assert [entry.docs for entry in bug_entry.read(latest.path)] == ["mistakes#release-of-a-lost-lock"]
     assert len(list(tmp_path.glob("store/*/*/**/history.*"))) == 2
 
 

@@ -1,9 +1,12 @@
 """A request is blamed for what its reply shows, in the order in which the server answered."""
 
+from dataclasses import replace
+
 import pytest
 
 from checker import Options
 from fencepost.results.diagnosis import culprit, mistakes
+from fencepost.results.entries.bug_entry import AMID_MAX
 from fencepost.results.entries.descriptions import Conclusions, Recorded, describe
 from fencepost.results.entries.history_view import HistoryView
 from tests.fencepost.diagnosis import proofs
@@ -64,10 +67,20 @@ def test_a_release_that_is_refused_after_the_second_grant_is_part_of_the_proof()
     assert "no answer yet" not in entry.text()
 
 
+def with_calls_amid_the_proof(count):
+    noise = "; ".join(f"2 acquire k; > 2 TRY{number} nil; 2 fail held" for number in range(count))
+    return entry_of(blame(EXCLUSION, f"{EXPIRED}; {grant(1)}; {noise}; {grant(3)}"))
+
+
+def test_a_summary_without_a_cause_keeps_the_few_calls_amid_its_proof():
+    entry = with_calls_amid_the_proof(AMID_MAX)
+    assert sum("client 2" in step for step in entry.brief.steps) == AMID_MAX
+    assert len(replace(entry, cause="known").brief.steps) == 2
+
+
 def test_a_summary_has_the_proof_and_leaves_the_other_calls_to_the_whole_entry():
-    noise = "; ".join(f"2 acquire k; 2 fail {error}" for error in ("held", "no-leader", "timeout"))
-    entry = entry_of(blame(EXCLUSION, f"{EXPIRED}; {grant(1)}; {noise}; {grant(3)}"))
-    assert (len(entry.brief.steps), len(entry.steps)) == (2, 6)
+    entry = with_calls_amid_the_proof(AMID_MAX + 1)
+    assert (len(entry.brief.steps), len(entry.steps)) == (2, AMID_MAX + 4)
     assert ["client 2" in text for text in ("".join(entry.lines()), entry.text(), entry.markdown())] == [
         False,
         True,
@@ -98,4 +111,17 @@ def test_a_foreign_release_is_blamed_only_if_its_reply_shows_a_change(exchange, 
 
 def test_the_fix_of_a_late_renewal_also_fits_a_script_that_checks_a_shared_owner():
     steps = f"{grant(0, 500)}; 0 renew k lease_ms=9000; held 0 EVAL; {grant(1)}; delivered 0 EVAL 1; 0 ok"
-    assert "random owner" in entry_of(blame(EXCLUSION, steps)).fix
+    assert "its own grant" in entry_of(blame(EXCLUSION, steps)).fix
+
+
+def test_a_foreign_release_comes_with_its_grant_and_presumes_no_missing_check():
+    entry = entry_of(blame(EXCLUSION, f"{EXPIRED}; {grant(1)}; 0 release k; > 0 DELETE ok; 0 ok; {grant(2)}"))
+    assert ("client 0 acquires" in entry.steps[0], entry.evidence[0].context) == (True, False)
+    assert (bool(entry.fix), "check" in entry.fix + entry.docs) == (True, False)
+
+
+@pytest.mark.parametrize(("writes", "blamed"), [("SET OK", "SET"), ("PUT 200", "PUT"), ("PUT 200; > 0 POST 200", None)])
+def test_of_an_overtaken_call_only_the_write_that_took_the_lock_is_blamed(writes, blamed):
+    steps = f"0 acquire k; held 0 BLPOP; delivered 0 BLPOP list; {grant(1)}; > 0 {writes}; 0 ok"
+    at_fault = culprit.find(blame(EXCLUSION, steps))
+    assert (at_fault and at_fault.request.label) == blamed

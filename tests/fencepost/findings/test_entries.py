@@ -58,7 +58,7 @@ def test_every_report_has_the_line_the_cause_and_the_fix(any_owner, tmp_path):
     (finding,) = storage.load(tmp_path / "findings")
     entry = finding.entry
     assert " in release " in entry.where[0]
-    assert entry.docs == "mistakes#release-without-an-owner-check"
+    assert entry.docs == "mistakes#release-of-a-lost-lock"
     files = [tmp_path / name for name in ("j.xml", "s.json", "m.md")]
     for path, write in Reports(*files, None).writers(summary, found):
         write(path)

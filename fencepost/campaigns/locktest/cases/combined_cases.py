@@ -257,7 +257,7 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     parts = []
     if fault is not None:
         row = fault.row if request else _OF_PROCESS[fault.name]
-        parts.append(fault.title.format(request.name if request else "the call"))
+        parts.append(fault.title.format(request.name) if request else fault.title.removesuffix(" after {}"))
     meanwhile = MEANWHILE[one.meanwhile]
     if threads or (one.meanwhile.startswith("rival") and subject.promises.lease != "ends"):  # it may well be refused
         meanwhile = meanwhile.replace("acquires and releases", "acquires").replace("acquires", "tries to acquire")

@@ -91,7 +91,7 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
         script.refill()
         script.take_over()
         script.give_back(CALL)
-    yield script.case("wait-past-lease", NO_FAULT, "a client waits for most or all of its own lease, and then holds")
+    yield script.case("wait-past-lease", NO_FAULT, "a client holds the lock after a long wait")
 
     # A limit that starts again whenever the queue moves is overrun by the longest wait ahead, if that is shorter.
     script = held_by_rival(subject, 0 if subject.kept_alive else 30)

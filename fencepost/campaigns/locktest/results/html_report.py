@@ -33,5 +33,6 @@ def render(result: LockTestResult, directory: Path) -> str:
 def _section(mistake: str) -> list[str]:
     """Return the manual's section on a mistake, as prose and code in turn. The page must work without the manual."""
     sections = _MISTAKES.read_text("utf-8").split("\n## ")
-    text = next((one.partition("\n")[2] for one in sections if one.lower().startswith(mistake)), "")
+    text = next((one.partition("\n")[2] for one in sections if f"# {mistake}\n" in f"# {one.lower()}"), "")
+    text = re.sub("### .*", "For example:", text)
     return [part.strip("\n") for part in re.split("```(?:python)?", text)]

@@ -43,7 +43,7 @@ def lease_did_not_end(incident: Incident) -> Diagnosis | None:
         found,
         when=f"{wording.when(failures, cluster)} during the lease; {cluster.named(elected[0].node)} took over",
         cause="leases ended under the leader that had granted them, but this one passed to a new leader" * others_end,
-        fix="make a new leader expire the leases that it inherits" * others_end,
+        fix="a new leader must expire the leases that it inherits" * others_end,
         docs="mistakes#an-inherited-lease" * others_end,
     )
 

@@ -18,11 +18,12 @@ from fencepost.results.diagnosis.clusters.incident import Incident, is_grant
 #: A healthy replica is less than this behind its leader. The loss of an older write has another reason.
 REPLICATION_LAG_S = 1.0
 #: The manual's section on confirming too early.
-UNREPLICATED = "mistakes#an-unreplicated-grant"
+UNREPLICATED = "mistakes#writes-and-majorities"
 
 # A history shows only what nodes answer. They may have stored a write, and not yet have applied it.
 _NOT_INHERITED = "the new leader answered without a write that the old one had confirmed"
 _NOT_KEPT = "the nodes that served after the fault answered without a write that had been confirmed just before it"
+_OUTLIVE = "a write counts only after a majority has stored it, and must then survive any failover"
 
 
 def confirmed_by_minority(incident: Incident) -> Diagnosis | None:
@@ -73,7 +74,7 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
     if has_other_fix or cluster.elections(write.index, wrong.end)[1:]:
         return found
     # Without a cut, a majority may have had the write, and its new leader may have lacked it or not yet applied it.
-    fix = _majority_first(write) + ", and let no node serve without it" * (not was_being_cut)
+    fix = _majority_first(write) if was_being_cut else _OUTLIVE
     return replace(found, fix=fix, docs=UNREPLICATED)
 
 
@@ -116,7 +117,7 @@ def forgotten_grant(incident: Incident) -> Diagnosis | None:
     if _may_have_diverged(incident) or controls.is_lost_without(incident, suspects):
         return found
     if cluster.all_restarted(incident.faults) and _has_lease(incident) and not controls.outlived(incident, suspects):
-        fix = "store a grant on disk before confirming it, and restore it with its lease before serving"
+        fix = "a confirmed grant must survive a restart: on disk, and in force until its lease ends"
         return replace(found, cause="the lock was missing after the restart of all nodes", fix=fix)
     return found
 

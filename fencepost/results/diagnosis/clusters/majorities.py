@@ -1,4 +1,4 @@
-"""A node answered from its own state while it could reach no majority."""
+"""A node gave a definite answer while it could reach no majority."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
         "served without a majority",
         f"{cluster.named(node)} {did} while it was cut off",
         wording.when(faults, cluster),
-        cause=f"{cluster.named(node)} answered from its own state, although it could reach no majority",
+        cause=f"{cluster.named(node)} gave a definite answer, although it could reach no majority",
         fix="confirm a change only after a majority has stored it" if writes and call.f != "renew" else fix,
         docs=UNREPLICATED if writes else "",
         origin=call.index,

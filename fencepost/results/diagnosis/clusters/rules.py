@@ -95,6 +95,6 @@ def diagnose(
         found = replace(found, when=wording.when(cluster.story_faults, cluster))
     if experiment.needs_unsynced_data(cluster.faults):
         cause = "a node depended on data that was not synced when its power failed; a kill is not enough"
-        fix = "sync data to disk before confirming or relying on it, and discard a torn write at a restart"
+        fix = "a node must restart with all that it confirmed, even if unsynced writes are lost or torn"
         return replace(found, cause=cause, fix=fix, docs="")
     return found

@@ -34,7 +34,7 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
         wording.when(faults, cluster),
         calls=(agreed.index, highest.index, repeated.index, wrong.index),
         cause="the tokens began again after the restart of all nodes" * began_again,
-        fix="keep the counter on disk and in snapshots, and restore it before granting a lock" * began_again,
+        fix="after a restart, the counter must continue above every token that was granted" * began_again,
         docs="mistakes#a-lost-token-counter" * began_again,
         origin=repeated.index,
     )

@@ -28,8 +28,8 @@ _REJECTION = re.compile(r"error\b.*|[45]\d\d")
 _CLEAN_UP_REQUESTS_MAX = 3
 #: A client has read a reply within this time.
 _READ_NS = NANOSECONDS // 10
-_HEED_RENEWAL = "read the reply to each renewal, and mark the lock as lost unless it confirms the owner"
-_DEADLINE = "compute one deadline, and bound every sleep, retry and request by what is left of it"
+_HEED_RENEWAL = "the lock must count as lost unless the reply to each renewal confirms it"
+_DEADLINE = "an acquire must end by its time limit, with all its sleeps, retries and requests"
 
 
 def observe(blame: Blame) -> Observation | None:
@@ -68,7 +68,7 @@ def crossed_replies(blame: Blame, call: Operation) -> Observation | None:
     return Observation(
         f"client {blame.client(call)} sent {request.label} on a connection on which the reply to another call's"
         f" {earlier.label} was still unread; the replies were {blame.reply(earlier)} and {blame.reply(request)}",
-        "a call may have read the other's reply: give each its own connection, and close it after a timeout",
+        "a call may have read the other's reply: on a shared connection, each must get its own",
         Culprit(call),
     )
 
@@ -86,7 +86,7 @@ def _overrun(blame: Blame, call: Operation) -> Observation:
         if not pending or 2 * took_ns < call.last_time - start_of(call):
             continue
         seen = f"{name} waited {seconds(took_ns)} for the reply to {request.label}"
-        hint = "bound this request by what is left of the wait"
+        hint = "this request must not outlast the wait"
         if wait_end(call) - request.time < NANOSECONDS and not request.file:
             hint += "; many servers take a limit of 0 to mean none"
         return Observation(seen, hint, Culprit(call, request))
@@ -112,7 +112,7 @@ def _ended_early(blame: Blame, call: Operation) -> Observation:
     if leases and not kept_alive and call.lease_ns and (age_ns := last.time - leases[-1].time) > call.lease_ns:
         return Observation(
             f"{seen}. Its lease of {seconds(call.lease_ns)} was created {seconds(age_ns)} earlier, and never renewed",
-            "the lease is created before the wait: keep it alive while waiting, or create one for each attempt",
+            "a lease that is created before the wait must still be alive when it is used",
             Culprit(call, leases[-1], "whose lease expired during the wait"),
             shown_as,
         )
@@ -151,7 +151,7 @@ def _wrong_answer(blame: Blame, call: Operation) -> Observation | None:
     if (call.f, call.outcome) == ("release", "ok"):
         return Observation(
             f"{blame.named(call)} reported success after the lock had changed hands",
-            'report that the lock was lost; if release is not meant to, list "answers" in `unpromised`',
+            'the release of a lost lock must fail; if it is not meant to, list "answers" in `unpromised`',
             Culprit(call),
         )
     if blame.short_lease is not None or blame.lock_requests(call):

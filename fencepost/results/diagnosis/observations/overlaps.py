@@ -15,9 +15,9 @@ from fencepost.results.request_effects import frees_kernel_lock, is_read, may_wr
 #: Events that are at most this far apart count as simultaneous. A traced client is slow.
 _MOMENT_NS = NANOSECONDS // 2
 OWN_LOCKS_ONLY = "release a lock only in the process that acquired it, and only while that process still holds it"
-_NEW_OWNER = "use a new owner for each acquire, so that a release frees only its own"
-_GUARD_THREADS = "threads can share the kernel's lock on a file; take a threading.Lock first, and release it last"
-_HEED_REFUSAL = "raise, or keep waiting, when the server refuses the lock"
+_NEW_OWNER = "a late release must not free a later grant, which must count as a new owner"
+_GUARD_THREADS = "one thread's release must not free the kernel's lock while another thread relies on it"
+_HEED_REFUSAL = "an acquire must not succeed when the server refuses the lock"
 
 
 def observe(blame: Blame) -> Observation | None:
@@ -81,7 +81,7 @@ def _release_by_other_thread(blame: Blame, holder: Operation, _rival: Operation)
         return None
     return Observation(
         f"the overlapping grant followed a release by another thread or child of client {blame.client(holder)}",
-        "keep the owner with each acquire, and not in an object or a session that several holders share",
+        "a release must free only its own grant, even if several holders share an object",
         Culprit(call, why="after which another client got the lock"),
     )
 

@@ -12,7 +12,7 @@ from fencepost.results.diagnosis.blame import Blame
 from fencepost.results.diagnosis.clusters.cluster import restarts
 from fencepost.results.diagnosis.observations.observation import Observation
 
-_DURABLE = "if the restart lost the lock, store it durably before confirming it, and restore its lease"
+_DURABLE = "a confirmed lock must be held durably: across a restart, until its lease ends"
 
 
 def observe(blame: Blame) -> Observation | None:

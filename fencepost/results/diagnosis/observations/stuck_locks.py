@@ -30,7 +30,7 @@ def _cancelled(blame: Blame, asked: Operation) -> Observation | None:
             hint = "a cancelled acquire must undo what it has begun, also what completes afterwards"
             return Observation(
                 f"no acquire succeeded after {blame.named(call)} was cancelled",
-                hint if call.f == "acquire" else f"shield the {call.f} from cancellation",
+                hint if call.f == "acquire" else f"a cancelled {call.f} must not leave the lock held",
                 Culprit(call),
             )
     return None
@@ -84,10 +84,10 @@ def _left_behind(blame: Blame, asked: Operation) -> Observation | None:
     if not written or blame.is_outdated(hit):
         return None
     seen = f"{blame.named(call)} had got as far as {', '.join(written)}, and {ending(call)}"
-    hint = "an acquire that fails must undo what it may have written, and retry that until it succeeds"
+    hint = "an acquire that fails must undo what it has written, or that must expire"
     if expiries := sorted(_expiry_labels(blame, call) - written.keys()):
         seen += f"; {expiries[0]} was not confirmed"
-        hint = "set the expiry in the step that takes the lock"
+        hint = "an interrupted acquire must not leave a lock without an expiry"
     elif call.reason is Reason.STAGED:
         hint = "what a killed client leaves half written must expire, or be taken over"
     return Observation(seen, hint, Culprit(call, hit if blame.changed_lock(hit) else [*written.values()][-1]))
@@ -112,7 +112,7 @@ def _failed_release(blame: Blame, _asked: Operation) -> Observation | None:
         return Observation(f"{seen}, but {requests[-1].label} got {blame.answer(requests[-1])}", culprit=culprit)
     if release.value.get("raises"):
         seen = "the critical section raised an exception, and leaving it sent no request"
-        return Observation(seen, "release the lock in a `finally` block", culprit)
+        return Observation(seen, "the lock must be released after an exception too", culprit)
     return Observation(f"{seen} without sending a request", culprit=culprit)
 
 

@@ -327,7 +327,7 @@ CLAUSES = {
         _while_alone(run, node, _confirmed(run, node, noun))
     ),
     "{node} (?:answered|confirmed) {client}'s {call} while it was cut off": _answered_alone,
-    "{node} answered from its own state, although it could reach no majority": _answered_alone,
+    "{node} gave a definite answer, although it could reach no majority": _answered_alone,
     "{node} confirmed the {call} while it could reach (?:no other node|only {nodes})": _reached_only,
     "{client}'s {call} reported success while {node} was cut off": lambda run, client, noun, node: _while_alone(
         run, node, _confirmed(run, node, noun, client)
