@@ -31,7 +31,7 @@ _HISTORY_NAME = re.compile(
 _SURE_NAME = re.compile(r"^history|\.(edn|jsonl|ndjson)(\.\w+)?\Z", re.IGNORECASE)
 #: The files that only a run of Jepsen has, and those that it or Fencepost keeps beside a history.
 _OF_JEPSEN = ("results.edn", "jepsen.log", "test.fressian", _BINARY)
-_COMPANIONS = ("wire.jsonl", "ledger.jsonl", "results.edn", "test.edn")
+_COMPANIONS = ("wire.jsonl", "rerun-history.jsonl", "rerun-wire.jsonl", "ledger.jsonl", "results.edn", "test.edn")
 
 
 class Histories(NamedTuple):

@@ -11,7 +11,7 @@ from tests.fencepost.diagnosis import recorded_clusters
 EXPECTED = {
     "quorum-b1": ("lease ended early", "lock1's clock", "wall clock", "monotonic"),
     "quorum-b2": ("lost grant", "lock1 was killed", "lock1 had missed", ""),
-    "quorum-b3": ("served without a majority", "lock1 was cut off", "lock1 answered", "majority"),
+    "quorum-b3": ("served without a majority", "lock1 was cut off", "lock1 gave a definite", "majority"),
     "quorum-b4": ("lost grant", "lock3 were killed", "restart of all", "lease"),
     "backup-b1": ("lost grant", "gamma, the leader, was cut off", "", ""),
     "backup-b2": ("lost grant", "gamma were killed", "without a write", ""),

@@ -13,7 +13,7 @@ from tests.fencepost.diagnosis import proofs
 from tests.fencepost.diagnosis.cluster_histories import fault, history, leader
 from tests.fencepost.diagnosis.cluster_histories import grant as granted_at
 from tests.fencepost.diagnosis.failovers import PINNED, diagnosis_of, finding_of
-from tests.fencepost.locktest.constructed_runs import EXPIRED, blame, grant
+from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, grant
 
 EXCLUSION = "mutual-exclusion"
 
@@ -125,3 +125,9 @@ def test_of_an_overtaken_call_only_the_write_that_took_the_lock_is_blamed(writes
     steps = f"0 acquire k; held 0 BLPOP; delivered 0 BLPOP list; {grant(1)}; > 0 {writes}; 0 ok"
     at_fault = culprit.find(blame(EXCLUSION, steps))
     assert (at_fault and at_fault.request.label) == blamed
+
+
+def test_a_later_renewal_is_no_part_of_the_proof_of_a_stuck_lock():
+    found = blame("available", f"{EXPIRED}; {STUCK}; 0 renew k lease_ms=9000; 0 ok")
+    first, *_, renewal = found.history.operations
+    assert {first.index, renewal.index} & set(entry_of(found).cited) == {first.index}

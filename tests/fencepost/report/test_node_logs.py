@@ -297,3 +297,11 @@ async def test_runs_that_share_nodes_each_get_the_lines_of_their_own_time(tmp_pa
 def test_a_structured_line_is_shown_by_its_level_and_message(run, line, text):
     logged(run, "a", [(10, line)])
     assert texts(run) == [text]
+
+
+def test_a_node_is_not_folded_under_a_line_about_it_and_a_summary_is_in_time_order(run):
+    for at_s, node, peer in ((11, "s1", "s3"), (12, "s2", "s3"), (13, "s3", "s1")):
+        logged(run, node, [(at_s, f"peer {peer} failed")])
+    assert [(line.source, line.others) for line in shown(run)] == [("s3", ()), ("s1", ("s2",))]
+    text = "".join(bug_entry.BugEntry("fencing", "", logs=tuple(line.quoted for line in shown(run))).lines())
+    assert text.index("11.000") < text.index("13.000")

@@ -135,3 +135,9 @@ def test_a_fault_without_a_case_is_listed_with_its_reason(found):
     test = replace(found[0], left_out={"quakes": ["a"]}, left_out_reasons={"quakes": "no probe"}, not_tested={})
     (line,) = (text for _, text in summary.of(test).remarks(verbose=True) if "quakes" in text)
     assert "no probe" in line
+
+
+def test_a_row_with_a_passed_case_is_not_said_to_have_no_verdict(found):
+    test = replace(found[0], guarantees={"no fault": {"mutual-exclusion": lock_test.State.NOT_EXERCISED}})
+    text = printed.of_test(test)
+    assert ("Not tested: no fault" in text, "no case had" in text) == (True, False)
