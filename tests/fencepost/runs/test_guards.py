@@ -92,4 +92,4 @@ def test_coverage_tells_what_was_demanded_and_what_there_was() -> None:
 
 def test_check_shows_the_chances_of_a_pass() -> None:
     counts = msgspec.convert({"kill": {"guarantees": {ONE_HOLDER: {"chances": 37}}}}, dict[str, FaultCounts])
-    assert any("37" in line for line in verdicts.results_lines(replace(results(), chances=counts), {}))
+    assert any("37" in line for line in verdicts.results_lines(replace(results(), chances=counts), {}, verbose=True))
