@@ -8,7 +8,7 @@ SCENARIO = """
 place: sim
 nodes: 3
 time_limit: 5s
-workload: {kind: mutex, clients: 3, rate: 20/s}
+workload: {kind: mutex, clients: 3, keys: 2, rate: 20/s, lease: 2s, hold: 10ms}
 nemesis:
   - {fault: disk-slow, target: [n1], at: 1s, for: 3s}
   - {fault: disk-stall, target: [n1], at: 2s, for: 1s}
