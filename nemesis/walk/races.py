@@ -141,7 +141,7 @@ class Races:
         """A round trip takes about as long as an election, so its answers arrive in the next one."""
         longest_ms = min(DELAY_MS_MAX, round(800 * self._election_s))
         delay = moves.draw(DELAY, tuple(self._terrain.nodes), self._draws, delay=(longest_ms // 3, longest_ms))
-        await self._faults.last(delay, self._draws.uniform(2, 3) * longest_ms / 1000)
+        await self._faults.last(delay, self._draws.uniform(3, 5) * longest_ms / 1000)
 
     async def _deliver_late(self, leader: str) -> None:
         """The leader's connections hang until new ones have carried later writes, and then deliver their data."""
