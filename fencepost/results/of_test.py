@@ -144,7 +144,7 @@ def _limits(test: LockTestResult) -> Iterator[Gap]:
     for phrase, rows in grouped(possible, partial(_why_untested, test)).items():
         yield Gap(Kind.NOT_TESTED, f"{', '.join(map(row_label, rows))}: {phrase}")
     if test.partly_tested:
-        yield Gap(Kind.NOT_TESTED, f"cases not run: {', '.join(test.partly_tested)}")
+        yield Gap(Kind.NOT_TESTED, f"cases not finished: {', '.join(test.partly_tested)}")
     reasons = tuple(dict.fromkeys(test.not_tested.values()))
     for reason in reasons:
         faults = [fault for fault, why in test.not_tested.items() if why == reason]

@@ -262,7 +262,12 @@ class AdapterChecks:
         await self._release(0, key, first)
         second, _ = await waiting
         if second.type == "ok":
-            yield CheckResult(what, f"acquires it {time.monotonic() - released_at:.2f} s later")
+            served = CheckResult(what, f"acquires it {time.monotonic() - released_at:.2f} s later")
+            yield (
+                CheckResult(what, "was not checked, because it got the lock sooner", CheckStatus.NOTE)
+                if left
+                else served
+            )
             await self._release(1, key, second)
         elif second.error == GAVE_UP and not self._timely:
             return  # an acquire that need not wait leaves no waiter to check

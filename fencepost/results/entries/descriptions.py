@@ -195,7 +195,8 @@ def logged(entry: BugEntry, run: Recorded) -> list[node_logs.Line]:
     }
     ended = (fault for fault in cluster.faults if restarts(fault))
     starts = [(node, round(one.healing_s * NANOSECONDS)) for one in ended if one.healing_s for node in one.targets]
-    return node_logs.new_lines(run.folder, since_ns, round(cluster.shown_s * NANOSECONDS), bystanders, starts)
+    lines = node_logs.new_lines(run.folder, since_ns, round(cluster.shown_s * NANOSECONDS), bystanders, starts)
+    return [line for line in lines if not node_logs.is_of_other_case(line, cluster.history.by_key)]
 
 
 def wrong_in(finding: Finding, cluster: Cluster) -> tuple[int, ...]:

@@ -46,10 +46,13 @@ _COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 _SKIPPED = re.compile(rb"\s*$|-{20,}$|Exception occurred during|During handling of|The above exception was")
 _STACK_DUMP = b"(most recent call first):"
 _THREAD, _TRACEBACK = b"Exception in thread ", b"Traceback (most recent call last):"
+_TRACEBACK_FRAME = re.compile(rb'  File ".*", line \d+, in ')
 #: The frames of Java, Node.js, .NET and Ruby, which follow their exception, and those of a dump.
 _STACK_FRAME = re.compile(rb'\s+(at |from \S+:\d|\.\.\. \d+ more|File ")|Caused by: ')
 #: The frames in which Fencepost calls an adapter. The run may be from another installation.
 _OWN_FRAME = re.compile(rb'\s+File ".*/cluster/libraries/(runtime/|client_main)')
+#: The cases of a test share a server, and each has keys with its own number.
+_KEY_OF_CASE = re.compile(r"\bc\d+-(?=k\d)")
 #: Java logs an exception on the line after its message.
 _JAVA_EXCEPTION = re.compile(rb"(?:[a-z]\w*\.)+[\w$]*(?:Exception|Error)\b")
 _JAVA_FRAME = re.compile(r"at \S*?([\w$]+\.[\w$<>]+)\(\w+\.java:(\d+)\).*")
@@ -168,6 +171,12 @@ def new_lines(
     return [next(latest) if line in repeats else line for line in lines[:LINES_MAX]]
 
 
+def is_of_other_case(line: Line, keys: Collection[str]) -> bool:
+    """Return whether a line names only locks of other cases than the one with these keys."""
+    named = _KEY_OF_CASE.findall(line.entry.text)
+    return bool(named) and not any(prefix in key for prefix in named for key in keys)
+
+
 def _rank(line: Line, *, is_new: bool, is_first: bool) -> tuple[int, ...]:
     """Return a key that puts new warnings first, and last what any fault brings: lost connections, clients' errors.
 
@@ -246,14 +255,21 @@ def _entry(time: int, text: bytes, frames: Sequence[bytes], count: int = 1) -> E
 
 
 def _with_traces(lines: Iterable[tuple[int, bytes]], end_ns: int) -> Iterator[tuple[int, bytes, list[bytes]]]:
-    """Yield the time, text and stack frames of each line before a time. A traceback has the text of its exception."""
+    """Yield the time, text and stack frames of each line before a time. A traceback has the text of its exception.
+
+    The tracebacks of threads can be mixed with other output. Whose frames they are is then unknown, so none is kept.
+    """
     time, text, frames = 0, b"", list[bytes]()
-    in_traceback = False
+    in_traceback = is_mixed = False
     for next_time, raw in lines:
         line = raw.rstrip(b"\r\n")
         if _SKIPPED.match(line):
             continue
-        if in_traceback and not line[:1].isspace():
+        is_misplaced = line.endswith(_TRACEBACK) if in_traceback else bool(_TRACEBACK_FRAME.match(line))
+        is_mixed = is_misplaced or (is_mixed and line.startswith(b"  "))
+        if is_mixed:
+            frames = []
+        elif in_traceback and not line[:1].isspace():
             text, in_traceback = text + line, False
         elif in_traceback:
             frames[:0] = [line] * bool(_STACK_FRAME.match(line))

@@ -305,3 +305,15 @@ def test_a_node_is_not_folded_under_a_line_about_it_and_a_summary_is_in_time_ord
     assert [(line.source, line.others) for line in shown(run)] == [("s3", ()), ("s1", ("s2",))]
     text = "".join(bug_entry.BugEntry("fencing", "", logs=tuple(line.quoted for line in shown(run))).lines())
     assert text.index("11.000") < text.index("13.000")
+
+
+@pytest.mark.parametrize("order", ["HHFSFSEE", "HFSHFSEFSE", "HFSOFSE"])
+def test_mixed_tracebacks_keep_their_errors_and_lend_no_frames(order):
+    parts = dict(zip("HFSEO", [*PYTHON[2:5], "KeyError: 7", "another thread's line"], strict=True))
+    entries = node_logs.last_entries(None, "n1", S, [parts[letter] for letter in order])
+    assert [(entry.text, entry.trace) for entry in entries] == [(parts[one], ()) for one in order if one in "EO"]
+
+
+@pytest.mark.parametrize(("text", "is_foreign"), [("/locks/c32-k1 lost", True), ("c3-k2 lost", False), ("lost", False)])
+def test_a_line_about_another_case_is_recognised(text, is_foreign):
+    assert node_logs.is_of_other_case(node_logs.Line("n1", node_logs.Entry(0, text)), ["c3-k1"]) == is_foreign
