@@ -30,7 +30,11 @@ class Load(Protocol):
         return
 
     def hush(self, nodes: Collection[str]) -> None:
-        """Send no write to exactly these nodes."""
+        """Send no write to exactly these nodes, except renewals to those that are away."""
+        return
+
+    def recheck(self, nodes: Collection[str]) -> None:
+        """Let each holder at these nodes ask whether it still has its latest lock."""
         return
 
     def avoid(self, nodes: Collection[str]) -> None:

@@ -13,11 +13,12 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from functools import partial
 
+from nemesis.injector import Fault
 from nemesis.kinds import CLOCK, DELAY, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
 from nemesis.spec import FaultSpec
 from nemesis.walk import moves
 from nemesis.walk.injections import Injections, now_s
-from nemesis.walk.load import LOW_RATE, QUIET_RATE, Floods, Load
+from nemesis.walk.load import FULL_RATE, LOW_RATE, QUIET_RATE, Floods, Load
 from nemesis.walk.service_waits import Terrain
 from nemesis.walk.service_watch import ServiceWatch
 
@@ -27,6 +28,8 @@ DELAY_MS_MAX = 2500
 ARRIVAL_S = 0.2
 #: More writes than all other clients can have waiting for a new leader.
 FLOOD_CALLS = 48
+#: Enough for a snapshot, if a service is set up to take them often.
+LOADED_S = 4
 #: Past the end of a search's longest lease.
 JUMP_NS = 120 * 10**9
 
@@ -64,6 +67,7 @@ class Races:
             self._restart_voters: {KILL},
             self._lose_new_leader: {PARTITION, KILL},
             self._crash_writing_followers: {DISK_STALL, POWER_CUT, KILL},
+            self._crash_under_load: {KILL},
             self._delay_votes: {DELAY},
             self._deliver_late: {STALL},
             self._stop: {STOP},
@@ -95,7 +99,14 @@ class Races:
         async with self._during(moves.crash(KILL, (leader,))):
             await asyncio.sleep(self._draws.uniform(0.25, 0.65) * self._election_s)
             crash = await self._faults.inject(moves.crash(KILL, self._others(leader)))
-        await self._faults.heal(crash)
+        await self._end(crash)
+
+    async def _crash_under_load(self, _leader: str) -> None:
+        """All nodes crash after snapshots that were taken amid writes. Whichever leads next has restored one."""
+        self._load.burst(FULL_RATE)
+        await asyncio.sleep(LOADED_S)
+        async with self._during(moves.crash(KILL, tuple(self._terrain.nodes))):
+            self._load.set_rate(QUIET_RATE)
 
     async def _lose_new_leader(self, leader: str) -> None:
         """The next leader is cut off after its first grant, and its voters restart.
@@ -154,7 +165,14 @@ class Races:
         """Keep a fault for the block. After an error, the nemesis heals it."""
         fault = await self._faults.inject(spec)
         yield
+        await self._end(fault)
+
+    async def _end(self, fault: Fault | None) -> None:
+        """Heal a fault. Reads then wait at its nodes, since a new leader may answer them before it has caught up."""
         await self._faults.heal(fault)
+        if fault is not None:
+            self._load.recheck(fault.targets)
+            await asyncio.sleep(ARRIVAL_S)
 
     async def _hush(self, nodes: Collection[str]) -> None:
         """Let the writes at these nodes end. Their next grants are kept."""

@@ -37,7 +37,7 @@ class ServiceWatch:
         #: By node and kind of call, the position at which one last began, and at which one last worked.
         self._tried: dict[tuple[str, str], int] = {}
         self._worked: dict[tuple[str, str], int] = {}
-        #: The node of each client that has an acquire or a release open.
+        #: The node of each client that has a write or a renewal open.
         self._writing: dict[int, str] = {}
         self._changed = asyncio.Event()
 
@@ -60,11 +60,10 @@ class ServiceWatch:
             self._tried[node, event.f] = event.index
             if event.f == "acquire":
                 self._asked[client] = event.index
-            if event.f in WRITES:
+            if event.f in (*WRITES, "renew"):
                 self._writing[client] = node
             return
-        if event.f in WRITES:
-            self._writing.pop(client, None)
+        self._writing.pop(client, None)
         self._changed.set()
         if has_worked(event):
             self._worked[node, event.f] = event.index

@@ -41,6 +41,13 @@ def test_followers_lose_power_before_their_writes_end_and_return_without_their_l
     assert race == ["disk-stall", "kill", "power-cut", "end disk-stall", "end power-cut", "end kill"]
 
 
+def test_all_nodes_crash_under_load_and_reads_await_their_next_leader():
+    cluster = raced(["kill"])
+    assert cluster.specs[-1].target == tuple(cluster.nodes)
+    assert not cluster.struck_in_lull[-1]
+    assert cluster.rechecked[-1] == (set(cluster.nodes), True)
+
+
 @pytest.mark.parametrize("terms", [{"shrinks": True}, {"size": 2}])
 def test_a_race_demands_no_service_while_its_faults_last(terms):
     assert not raced(seconds=600, **terms).given_up

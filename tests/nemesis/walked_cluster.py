@@ -32,6 +32,8 @@ class Cluster(OtherLoad):
         self.slight, self.slowed = {}, []
         #: For each read-back, the nodes that were asked and those that were up.
         self.asked = []
+        #: For each order to check the locks, its nodes, and whether the service was still out.
+        self.rechecked = []
         #: The leader, which the walk learns if it is `probed`, and who that was at each fault.
         self.probed, self.leader, self.leaders = probed, None, []
         #: Whether there is a lull, and whether there was one at each fault and at each healing.
@@ -52,6 +54,9 @@ class Cluster(OtherLoad):
 
     def hush(self, nodes):
         self.hushed = set(nodes)
+
+    def recheck(self, nodes):
+        self.rechecked.append((set(nodes), self.served_s <= self.changed_s))
 
     async def ready(self, node):
         pass

@@ -269,7 +269,7 @@ def test_renewals_meet_the_end_of_their_leases_from_both_sides():
     assert {at < ends[hold] for hold, at in first.items() if abs(at - ends[hold]) < 40 * MS} == {False, True}
 
 
-def slow_history(order, respond=None):
+def slow_history(order, respond=None, spec=SPEC):
     """Return the calls from 5 s on, when the rate drops to next to nothing and `order` is given."""
 
     class Slow(Walked):
@@ -280,7 +280,7 @@ def slow_history(order, respond=None):
                 order(self)
             return steady.Steady.op(self, ctx)
 
-    return [one for one in invokes(Slow().history(respond or LockService(0))) if 5 * S <= one.time < 15 * S]
+    return [one for one in invokes(Slow(spec).history(respond or LockService(0))) if 5 * S <= one.time < 15 * S]
 
 
 def test_a_hurried_node_is_asked_at_once_and_only_until_it_grants():
@@ -309,3 +309,18 @@ def test_a_hushed_node_gets_no_write():
         load.hush(["n1"])
 
     assert {one.node for one in slow_history(order) if one.f in ("acquire", "release")} == {"n2", "n3"}
+
+
+def asking_history(order):
+    service, answers = LockService(0), {"renew": (MS, Outcome("ok")), "lost": (MS, Outcome("fail", error="held"))}
+    spec = replace(SPEC, asks=("renew", "lost"), lease_ms=40_000)
+    return slow_history(order, lambda call, now: answers.get(call.op.f) or service(call, now), spec)
+
+
+def test_a_hushed_node_gets_no_renewal():
+    assert {one.node for one in asking_history(lambda load: load.hush(["n1"])) if one.f == "renew"} == {"n2", "n3"}
+
+
+def test_the_holders_at_a_node_check_their_locks_on_order():
+    checks = [one for one in asking_history(lambda load: load.recheck(["n2"])) if one.f == "lost"]
+    assert {(one.node, one.time < 5.2 * S) for one in checks} == {("n2", True)}

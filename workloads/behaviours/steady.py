@@ -138,6 +138,12 @@ class Steady:
         self._hushed = nodes
         self._wake()
 
+    def recheck(self, nodes: Collection[str]) -> None:
+        for client in self._clients:
+            if client.node in nodes and client.holds:
+                client.holds[-1].check_is_due = LOST in self._spec.asks
+        self._wake()
+
     def avoid(self, nodes: Collection[str]) -> None:
         for client in self._clients:
             is_new = client.node in nodes and client.node not in self._away
@@ -208,7 +214,8 @@ class Steady:
         node = None if client.node in (None, *self._away) or self._ending else self._nodes[client.node]
         writes = self._ending or client.node not in self._hushed
         if node is None or not node.saves_clients(now):
-            upkeep = client.upkeep(now, self._spec.lease_ms, ending=self._ending, writes=writes)
+            renews = writes or client.node in self._away  # a node that is away must not confirm a renewal
+            upkeep = client.upkeep(now, self._spec.lease_ms, ending=self._ending, writes=writes, renews=renews)
             if upkeep is not None:
                 return upkeep
         if not writes or (client.is_rival and client.holds):
@@ -279,10 +286,7 @@ class Steady:
 
     def _ask(self, nodes: Sequence[str]) -> None:
         self._read_back.ask(nodes)
-        for client in self._clients:
-            for hold in client.holds[-1:]:
-                hold.check_is_due = LOST in self._spec.asks
-        self._wake()
+        self.recheck(list(map(str, self._nodes)))
 
     def _stranded(self) -> list[Hold]:
         """Return the locks whose lease has ended, and whose holders can ask only a node that is away."""
