@@ -611,7 +611,7 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     Form.SITUATIONS,
                     about="with `mixed`, `leaders` or `relays`: the "
                     "[situations](../internals/cluster-search.md#situations) to begin with, "
-                    "such as `pause+flooded+ahead+leads`",
+                    "such as `pause+flooded+ahead`",
                 ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "

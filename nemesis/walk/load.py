@@ -30,7 +30,7 @@ class Load(Protocol):
         return
 
     def hush(self, nodes: Collection[str]) -> None:
-        """Send no write to exactly these nodes, except renewals to those that are away."""
+        """Send no write or renewal to exactly these nodes."""
         return
 
     def recheck(self, nodes: Collection[str]) -> None:

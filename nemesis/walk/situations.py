@@ -23,7 +23,6 @@ LEAVES = kinds.PARTITION, kinds.PAUSE, kinds.KILL
 class InFlight(StrEnum):
     """The writes that the node has been sent, and has not confirmed."""
 
-    NOTHING = "idle"
     FEW = "busy"
     #: Over a hundred.
     MANY = "flooded"
@@ -45,15 +44,6 @@ class Leases(StrEnum):
     END = "leases-end"
 
 
-class Follows(StrEnum):
-    """What follows the node's return."""
-
-    #: It leads, before a snapshot has replaced its state.
-    LEADS = "leads"
-    #: The leader leaves while it is catching up.
-    INTERRUPTED = "interrupted"
-
-
 #: The writes for a snapshot take longer than the rest of an epoch, so its pairs are repeated this much more rarely.
 SNAPSHOT_COST = 3
 
@@ -65,25 +55,27 @@ class Situation(NamedTuple):
     leaves: str
     in_flight: InFlight
     misses: Misses
-    follows: Follows
 
     @property
     def name(self) -> str:
         return "+".join(self)
 
     def aspects(self, leases: Leases) -> tuple[str, ...]:
-        return self.leaves, self.in_flight, self.misses, leases, self.follows
+        return self.leaves, self.in_flight, self.misses, leases
 
     def is_possible(self, leases: Leases) -> bool:
-        if self.misses is not Misses.LESS:
-            return True
-        if leases is Leases.END:  # the end of each lease is a write too
-            return self.in_flight is InFlight.MANY
-        return self.in_flight is not InFlight.NOTHING
+        # The end of each lease is a write too.
+        return (self.in_flight, self.misses, leases) != (InFlight.FEW, Misses.LESS, Leases.END)
 
 
-_ALL = itertools.starmap(Situation, itertools.product(LEAVES, InFlight, Misses, Follows))
-BY_NAME = {one.name: one for one in _ALL if one.is_possible(Leases.LAST)}
+_ALL = list(itertools.starmap(Situation, itertools.product(LEAVES, InFlight, Misses)))
+#: Scenarios of 0.4.0 name two more aspects, which provoked no further bug. They get the nearest situation.
+BY_NAME = {
+    name + sequel: one
+    for sequel in ("", "+leads", "+interrupted")
+    for one in _ALL
+    for name in (one.name, one.name.replace(InFlight.FEW, "idle"))
+}
 
 
 def pairs(aspects: Iterable[str]) -> Iterator[Pair]:
@@ -92,7 +84,7 @@ def pairs(aspects: Iterable[str]) -> Iterator[Pair]:
 
 def possible(named: Collection[str], leases: Leases, *, floods: bool) -> list[Situation]:
     """Return the situations that these kinds of fault allow. Only some clients can flood a node."""
-    allowed = (one for one in BY_NAME.values() if one.leaves in named and one.is_possible(leases))
+    allowed = (one for one in _ALL if one.leaves in named and one.is_possible(leases))
     return [one for one in allowed if floods or one.in_flight is not InFlight.MANY]
 
 
@@ -105,11 +97,10 @@ def dealt(
     candidates = cards
     while True:
         draws.shuffle(candidates)
-        # One new pair outweighs the other nine.
+        # One new pair outweighs the other five.
         card = max(candidates, key=lambda one: sum(0.1 ** counts[pair] for pair in pairs(one.aspects(leases))))
         for pair in pairs(card.aspects(leases)):
             counts[pair] += SNAPSHOT_COST if Misses.SNAPSHOT in pair else 1
         yield card
-        # A node leads two epochs after it left, and a snapshot in between would erase its damage.
-        spares = card.follows is Follows.LEADS
-        candidates = [one for one in cards if not (spares and one.misses is Misses.SNAPSHOT)]
+        # A node leads two epochs after it left, and another snapshot in between would erase its damage.
+        candidates = [one for one in cards if not (one.misses is card.misses is Misses.SNAPSHOT)]

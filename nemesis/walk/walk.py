@@ -7,7 +7,7 @@ Faults on a timer let a cluster repair itself between them, so that a damaged no
 2. The node that has gone longest without a fault has the latest writes. Without a probe, it is taken for the leader.
 3. Clients write in a burst around each change, and little otherwise, since a snapshot would erase the damage.
 4. An epoch lasts until the remaining nodes serve and have answered for earlier keys. It may be dealt an early end, or
-   one of the `situations`, which says how its node leaves, what it misses, and how it returns.
+   one of the `situations`, which says how its node leaves, and what it misses.
 5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. The checker
    decides that. Healing could repair the damage, so the faults stay for as long as in any other stall.
 6. Links and disks are slightly slow throughout, which widens every race. With `steps: races`, the walk instead
@@ -22,7 +22,7 @@ import asyncio
 import itertools
 import random
 import statistics
-from collections.abc import Awaitable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
@@ -41,7 +41,7 @@ from nemesis.walk.moves import MOVES, Part
 from nemesis.walk.races import Race, Races
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
-from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses, Situation
+from nemesis.walk.situations import LEAVES, InFlight, Leases, Misses, Situation
 
 #: The longest pause between two actions. It varies where in a node's batches, timers and snapshots a fault falls.
 PAUSE_S = 0.3
@@ -201,6 +201,7 @@ class Walk:
         await self._await_leader()
         self._draws.shuffle(self._queue)
         await race(self._victim(Aim.LEADER))
+        self._load.hush(())
         return await self._recover()
 
     async def _hand_over(self) -> bool:
@@ -309,7 +310,7 @@ class Walk:
         kind = next((kind for kind in (kinds.POWER_CUT, kinds.KILL) if kind in self._spec.named_kinds), None)
         return moves.crash(kind, tuple(nodes)) if kind and nodes else None
 
-    async def _let_return(self, count: int, also_idle: Collection[str] = ()) -> None:
+    async def _let_return(self, count: int) -> None:
         self._load.set_rate(QUIET_RATE if self._is_quiet(self._away[count:]) else LOW_RATE)
         for _ in range(count):
             fault = self._away.pop(0).fault
@@ -318,12 +319,6 @@ class Walk:
             await self._faults.heal(fault)
             self._is_settled = False
         self._load.avoid(self._out())
-        self._load.hush({*also_idle, *self._idle()})
-
-    def _idle(self) -> set[str]:
-        """Return the nodes that are away, and must have nothing in flight."""
-        idle = (fault for fault, situation in self._away if situation and situation.in_flight is InFlight.NOTHING)
-        return {node for fault in idle for node in fault.targets}
 
     @staticmethod
     def _is_quiet(away: Sequence[_Absence]) -> bool:
@@ -397,14 +392,13 @@ class Walk:
         stays_quiet = situation is not None and situation.misses is Misses.LESS
         rate = next(self._bursts)
         if situation is not None:
-            await self._ready(node, situation.in_flight)
+            await self._floods.ready(node)
         if not (stays_quiet or self._is_quiet(self._away)):
             self._load.burst(rate)
         async with asyncio.TaskGroup() as group:
             if (operation := self._operation(node)) is not None:
                 group.create_task(self._faults.last(operation))
-            if spec is None or not await self._begin_catch_up(node, situation):
-                await self._pause(PAUSE_S if self._chains else 1)
+            await self._pause(PAUSE_S if self._chains else 1)
             fault = None if spec is None else await self._leave(spec, node, situation)
         if not (stays_quiet or self._is_quiet(self._away)):
             self._load.burst(rate)
@@ -412,30 +406,12 @@ class Walk:
         self._load.set_rate(QUIET_RATE if stays_quiet else LOW_RATE)
         return fault
 
-    async def _ready(self, node: str, in_flight: InFlight) -> None:
-        if in_flight is InFlight.NOTHING:
-            self._load.hush({node, *self._idle()})
-            await self._watch.until(partial(self._watch.is_idle, node), SETTLE_S)
-        else:
-            await self._floods.ready(node)
-
-    async def _begin_catch_up(self, leaving: str, situation: Situation | None) -> bool:
-        """Let the next node return now if it must be catching up when this one leaves. Return whether it must."""
-        if not self._away or len(self._away) < self._away_max:
-            return False
-        fault, own = self._away[0]
-        if own is None or own.follows is not Follows.INTERRUPTED:
-            return False
-        await self._let_return(1, [leaving] if situation and situation.in_flight is InFlight.NOTHING else [])
-        self._load.hurry(fault.targets)
-        await self._pause(PAUSE_S / self._draws.choice((1, 3, 10)))
-        return True
-
     async def _leave(self, spec: FaultSpec, node: str, situation: Situation | None) -> Fault | None:
         """Inject a fault, and give its node the writes that it must have in flight."""
-        if spec.fault == kinds.PARTITION and self._resumes_promptly(situation):
+        # After a cut that outlasts a lease, TCP would back off for as long again.
+        if spec.fault == kinds.PARTITION and (self._terrain.lease_s or next(self._prompt_cuts)):
             spec = moves.prompt(spec)
-        if situation is None or situation.in_flight is InFlight.NOTHING:
+        if situation is None:
             return await self._faults.inject(spec)
         send = partial(self._send_writes, node, situation.in_flight)
         if spec.fault != kinds.KILL:
@@ -449,13 +425,6 @@ class Walk:
         fault = await self._faults.inject(spec)
         await self._faults.heal(cut)
         return fault
-
-    def _resumes_promptly(self, situation: Situation | None) -> bool:
-        if situation is not None and situation.follows is Follows.INTERRUPTED:
-            return True  # or its node would not be catching up yet
-        if self._terrain.lease_s:
-            return True  # the backoff would last as long as the lease
-        return next(self._prompt_cuts)
 
     def _send_writes(self, node: str, in_flight: InFlight) -> None:
         self._load.rush(node)

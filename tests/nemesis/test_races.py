@@ -21,6 +21,7 @@ def test_each_kind_gets_a_valid_fault_and_the_cluster_is_whole_for_each_read_bac
     timed = {replace(spec, at_ns=0, for_ns=10**9) for spec in cluster.specs}
     assert not [problem for spec in timed for problem in validate(spec, cluster.nodes, 10**11)]
     assert {len(nodes) for nodes, _ in cluster.asked} == {size}
+    assert not cluster.hushed
 
 
 @pytest.mark.parametrize("kind", [*RACES.main, "pause"])

@@ -6,7 +6,7 @@ import random
 import pytest
 
 from nemesis.walk import situations
-from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses
+from nemesis.walk.situations import LEAVES, InFlight, Leases, Misses
 
 
 def pairs_of(cards, leases):
@@ -36,13 +36,19 @@ def test_nodes_leave_in_each_way_about_equally_often():
     assert all(25 <= [card.leaves for card in cards].count(kind) <= 35 for kind in LEAVES)
 
 
-def test_no_snapshot_comes_between_a_return_and_the_lead():
+def test_no_snapshot_erases_the_damage_of_the_one_before():
     _, cards = first(90)
-    after = {second.misses for one, second in itertools.pairwise(cards) if one.follows is Follows.LEADS}
+    after = {second.misses for one, second in itertools.pairwise(cards) if one.misses is Misses.SNAPSHOT}
     assert after == {Misses.LESS, Misses.FEW}
 
 
 def test_only_what_the_faults_and_the_clients_allow_is_dealt():
     deck = situations.possible(["kill", "clock"], Leases.LAST, floods=False)
-    assert {card[:2] for card in deck} == {("kill", InFlight.NOTHING), ("kill", InFlight.FEW)}
-    assert not any((card.in_flight, card.misses) == (InFlight.NOTHING, Misses.LESS) for card in deck)
+    assert {card[:2] for card in deck} == {("kill", InFlight.FEW)}
+
+
+def test_each_released_name_still_has_a_situation():
+    for aspects in itertools.product(LEAVES, ("idle", "busy", "flooded"), Misses, ("leads", "interrupted")):
+        one = situations.BY_NAME["+".join(aspects)]
+        assert (one.leaves, one.misses) == aspects[::2]
+        assert (one.in_flight is InFlight.MANY) == ("flooded" in aspects)

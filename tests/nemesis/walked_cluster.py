@@ -69,7 +69,7 @@ class Cluster(OtherLoad):
 
     async def inject(self, planned):
         spec = planned.spec
-        self.log.append(spec.fault + " in silence" * (spec.target == tuple(self.hushed)))
+        self.log.append(spec.fault)
         step_signals.applied()
         self.specs.append(spec)
         self.struck_in_lull.append(self.lull)

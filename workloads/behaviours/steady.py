@@ -214,8 +214,7 @@ class Steady:
         node = None if client.node in (None, *self._away) or self._ending else self._nodes[client.node]
         writes = self._ending or client.node not in self._hushed
         if node is None or not node.saves_clients(now):
-            renews = writes or client.node in self._away  # a node that is away must not confirm a renewal
-            upkeep = client.upkeep(now, self._spec.lease_ms, ending=self._ending, writes=writes, renews=renews)
+            upkeep = client.upkeep(now, self._spec.lease_ms, ending=self._ending, writes=writes)
             if upkeep is not None:
                 return upkeep
         if not writes or (client.is_rival and client.holds):

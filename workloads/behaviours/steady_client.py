@@ -76,7 +76,7 @@ class Client:
     def hold_of(self, key: str | None) -> Hold | None:
         return next((hold for hold in self.holds if hold.key == key), None)
 
-    def upkeep(self, now: int, lease_ms: int, *, ending: bool, writes: bool = True, renews: bool = True) -> Op | None:
+    def upkeep(self, now: int, lease_ms: int, *, ending: bool, writes: bool = True) -> Op | None:
         """Return the release, renewal or check that is due, if any."""
         # A new leader should begin with grants, whose loss shows.
         postpones = self.is_failing and not (self.is_rival or ending) and len(self.holds) <= KEPT_MAX + 1
@@ -84,7 +84,7 @@ class Client:
             if hold.release_ns <= now:
                 if writes and not postpones:
                     return Op(self.thread, "release", hold.key, hold.grant)
-            elif renews and hold.renew_ns is not None and hold.renew_ns <= now:
+            elif writes and hold.renew_ns is not None and hold.renew_ns <= now:
                 return Op(self.thread, "renew", hold.key, {**hold.grant, "lease_ms": lease_ms})
         for hold in self.holds:
             if hold.check_is_due and now < hold.release_ns:

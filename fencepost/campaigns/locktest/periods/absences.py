@@ -5,7 +5,6 @@ Writes are the acquires and releases of the clients. A service may log each as s
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
@@ -21,14 +20,12 @@ from nemesis import kinds
 from nemesis.walk import situations
 from nemesis.walk.decks import ISOLATED
 from nemesis.walk.service_watch import WRITES
-from nemesis.walk.situations import Follows, InFlight, Leases, Misses, Pair
+from nemesis.walk.situations import InFlight, Leases, Misses, Pair
 
 #: More writes in flight than this are a flood.
 FLOODED = 100
 #: A node may need a snapshot after it has missed so many writes. It is ahead only if it has missed fewer than `FEW`.
 SNAPSHOT, FEW = 200, 30
-#: A node that has answered no call since its return counts as catching up for this long.
-CATCHING_UP_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,12 +54,12 @@ class Absences:
         self._all = list(filter(self._others_serve, self._taken_away()))
 
     def pairs(self) -> Iterator[set[Pair]]:
-        """Yield the pairs of aspects that each absence had. Its return may have had both sequels, or neither."""
+        """Yield the pairs of aspects that each absence had."""
         for absence in self._all:
             in_flight = self._in_flight(absence)
             leases = Leases.END if any(absence.start < at < absence.end for at in self._expiries) else Leases.LAST
             aspects = _leaves(absence.last), _amount(in_flight), self._misses(absence, in_flight), leases
-            yield {*situations.pairs(aspects), *itertools.product(aspects, self._follows(absence))}
+            yield set(situations.pairs(filter(None, aspects)))
 
     def _taken_away(self) -> list[Absence]:
         absences: list[Absence] = []
@@ -91,7 +88,7 @@ class Absences:
         values = (event.value or {} for event in self._floods if start < event.index < end)
         return sum(value.get(field, 0) for value in values if node in (None, value["node"]))
 
-    def _confirmed(self, start: int, end: int, *, without: str | None = None) -> int:
+    def _confirmed(self, start: int, end: int, *, without: str) -> int:
         """Return how many writes succeeded between two positions."""
         calls = (call for call in self._writes if call.outcome == "ok" and start < call.end < end)
         return sum(call.node != without for call in calls) + self._flood_calls(GRANTED, start, end)
@@ -126,35 +123,15 @@ class Absences:
                 held.add(call.key)
         return positions
 
-    def _follows(self, absence: Absence) -> Iterator[Follows]:
-        later = [one for one in self._all if one.start > absence.end]
-        leaves_again = min((one.end for one in later if one.node == absence.node), default=OPEN)
-        elections = (new for old, new in self._timeline.leader_changes() if old.node != new.node == absence.node)
-        elected = next((one.index for one in elections if absence.end < one.index < leaves_again), None)
-        if elected is not None and self._confirmed(absence.end, elected) < SNAPSHOT:
-            yield Follows.LEADS
-        if later and self._interrupts(later[0], absence):
-            yield Follows.INTERRUPTED
-
-    def _interrupts(self, following: Absence, absence: Absence) -> bool:
-        """Return whether the following absence is the leader's, and begins while the node is catching up."""
-        leaders = [one.node for one in self._timeline.leaders if one.index < following.start]
-        if leaders[-1:] != [following.node] or following.node == absence.node:
-            return False
-        if following.first.start_s - (absence.last.end_s or 0) > CATCHING_UP_S:
-            return False
-        own = (call for call in self._writes if call.node == absence.node and is_answered(call))
-        return not any(absence.end < call.index and call.end < following.start for call in own)
-
 
 def _leaves(fault: Fault) -> str:
     return kinds.KILL if traits(fault.kind).may_end_process else fault.kind
 
 
-def _amount(in_flight: int) -> InFlight:
+def _amount(in_flight: int) -> InFlight | None:
     if in_flight > FLOODED:
         return InFlight.MANY
-    return InFlight.FEW if in_flight else InFlight.NOTHING
+    return InFlight.FEW if in_flight else None
 
 
 def _takes_effect(call: Operation) -> int:

@@ -15,12 +15,12 @@ from fencepost.campaigns.locktest.periods import modes, periods
 from fencepost.campaigns.locktest.periods.absences import FLOODED, SNAPSHOT, Absences
 from fencepost.runs import floods
 from fencepost.runs.walk_driver import outlasted_s
-from fencepost.scenario import Scenario, fault_plan
+from fencepost.scenario import Scenario
 from nemesis import kinds
 from nemesis.partition_shapes import minority
 from nemesis.walk import situations
 from nemesis.walk.decks import DECKS
-from nemesis.walk.situations import Follows, InFlight, Leases, Misses, Pair
+from nemesis.walk.situations import InFlight, Leases, Misses, Pair
 
 #: So many situations have all pairs. The walk deals any further ones itself.
 DEALT_MAX = 14
@@ -29,7 +29,6 @@ _PHRASES: dict[str, str] = {
     kinds.PARTITION: "is cut off",
     kinds.PAUSE: "is paused",
     kinds.KILL: "is killed",
-    InFlight.NOTHING: "leaves with no unconfirmed write",
     InFlight.FEW: "leaves with a few unconfirmed writes",
     InFlight.MANY: f"leaves with over {FLOODED} unconfirmed writes",
     Misses.LESS: "returns with the longest log",
@@ -37,8 +36,6 @@ _PHRASES: dict[str, str] = {
     Misses.SNAPSHOT: f"misses {SNAPSHOT} writes",
     Leases.LAST: "misses no expiry",
     Leases.END: "misses an expiry",
-    Follows.LEADS: "leads after its return",
-    Follows.INTERRUPTED: "loses its leader while it catches up",
 }
 
 
@@ -80,16 +77,13 @@ def _leases(plan: Plan, period: Scenario) -> Leases:
 
 
 def _possible_pairs(plan: Plan) -> Iterator[Pair]:
-    """Yield the pairs that this cluster and its clients allow, and that a history can show."""
+    """Yield the pairs that this cluster and its clients allow."""
     if not minority(len(plan.nodes)):
         return
     usable = periods.usable_kinds(plan)
     brief = periods.draw(plan, usable, random.Random(0), periods.Bounds(), modes.EXPIRIES)
     # A second grant of a semaphore shows no expiry.
     all_leases = (Leases.LAST, _leases(plan, brief)) if plan.subject.promises.permits == 1 else (Leases.LAST,)
-    unseen: set[str] = set() if fault_plan.has_leader(plan.base) else set(Follows)
-    if plan.quorum == "shrinks":  # the cluster recovers after each fault
-        unseen.add(Follows.INTERRUPTED)
     for leases in all_leases:
         for one in situations.possible(usable, leases, floods=floods.is_possible(plan.base)):
-            yield from situations.pairs(aspect for aspect in one.aspects(leases) if aspect not in unseen)
+            yield from situations.pairs(one.aspects(leases))

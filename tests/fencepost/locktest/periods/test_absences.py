@@ -9,7 +9,7 @@ from checker.history import History
 from checker.timeline import Timeline
 from fencepost.campaigns.locktest.periods.absences import Absences
 from fencepost.campaigns.locktest.periods.situation_counts import SituationCounts
-from nemesis.walk.situations import LEAVES, Follows, InFlight, Leases, Misses
+from nemesis.walk.situations import LEAVES, InFlight, Leases, Misses
 from tests.checker import script
 from tests.fencepost.locktest.stories import nemesis
 
@@ -52,16 +52,16 @@ def aspects(*lines):
 @pytest.mark.parametrize(
     ("meanwhile", "expected"),
     [
-        ([writes(3)], {"idle", "behind"}),
+        ([writes(3)], {"behind"}),
         ([HANGS, writes(3)], {"busy", "behind"}),
-        (["1 acquire x\n1 fail held", writes(3)], {"idle", "behind"}),
+        (["1 acquire x\n1 fail held", writes(3)], {"behind"}),
         ([writes(3), flood(in_flight=16)], {"busy", "ahead"}),
         ([writes(3), flood(in_flight=120)], {"flooded", "ahead"}),
         ([writes(60), flood(in_flight=120)], {"flooded", "behind"}),
-        ([writes(200)], {"idle", "far-behind"}),
-        ([writes(90), flood(granted=120)], {"idle", "far-behind"}),
-        (["2 acquire a\n2 ok\n3 acquire a\n3 ok"], {"idle", "behind", "leases-end"}),
-        (["2 acquire a\n2 ok\n2 release a\n3 acquire a\n3 ok\n2 ok"], {"idle", "behind"}),
+        ([writes(200)], {"far-behind"}),
+        ([writes(90), flood(granted=120)], {"far-behind"}),
+        (["2 acquire a\n2 ok\n3 acquire a\n3 ok"], {"behind", "leases-end"}),
+        (["2 acquire a\n2 ok\n2 release a\n3 acquire a\n3 ok\n2 ok"], {"behind"}),
     ],
 )
 def test_an_absence_has_the_aspects_that_its_calls_show(meanwhile, expected):
@@ -69,11 +69,11 @@ def test_an_absence_has_the_aspects_that_its_calls_show(meanwhile, expected):
 
 
 def test_an_earlier_unknown_call_is_not_in_flight():
-    assert "idle" in aspects(HANGS, begins("partition"), writes(1), ends("partition"))
+    assert "busy" not in aspects(HANGS, begins("partition"), writes(1), ends("partition"))
 
 
 def test_a_dead_node_has_in_flight_only_what_it_got_before():
-    assert aspects(begins("kill"), HANGS, writes(3), ends("kill")) == {"kill", "idle", "behind"}
+    assert aspects(begins("kill"), HANGS, writes(3), ends("kill")) == {"kill", "behind"}
     cut = begins("partition"), HANGS, begins("kill"), ends("partition")
     assert aspects(*cut, writes(3), ends("kill")) == {"kill", "busy", "behind"}
 
@@ -83,31 +83,7 @@ def test_neither_a_restart_nor_a_partial_cut_is_an_absence():
     assert not aspects(begins("partition", shape="one-way"), writes(3), ends("partition"))
 
 
-AWAY = begins("pause"), leads("n2", 2), writes(3), ends("pause")
-
-
-def lost(node):
-    return begins("kill", node), writes(1, 4), ends("kill", node)
-
-
-@pytest.mark.parametrize(
-    ("afterwards", "expected"),
-    [
-        ([writes(3), leads("n1", 3)], {"leads"}),
-        ([writes(200), leads("n1", 3)], set()),
-        ([writes(1, 1), begins("kill"), writes(1), ends("kill"), leads("n1", 3)], set()),
-        (lost("n2"), {"interrupted"}),
-        ([*lost("n2"), leads("n1", 3)], {"interrupted", "leads"}),
-        (lost("n3"), set()),
-        ([writes(1, 1), *lost("n2")], set()),
-        (["@ 5", *lost("n2")], set()),
-    ],
-)
-def test_what_follows_a_return(afterwards, expected):
-    assert aspects(*AWAY, *afterwards) & {"leads", "interrupted"} == expected
-
-
-@pytest.mark.parametrize("aspect", [*LEAVES, *InFlight, *Misses, *Leases, *Follows])
+@pytest.mark.parametrize("aspect", [*LEAVES, *InFlight, *Misses, *Leases])
 def test_any_aspect_can_be_reported_as_missing(aspect):
     pair = aspect, aspect
     assert SituationCounts(_possible=[pair]).describe_missing()
