@@ -15,7 +15,7 @@ from msgspec import structs
 
 from checker import Results
 from checker.formats import Format, Layout, Names
-from fencepost.basics import masked_output
+from fencepost.basics import masked_output, vocabulary
 from fencepost.basics.exits import Exit, Finished, UserError, worst
 from fencepost.basics.terminal_escaping import escape_controls, indented
 from fencepost.commands.app import EPILOG, JsonOption, QuietOption, expect_writable, print_json, write_file, writing
@@ -301,9 +301,10 @@ def _write_certificate(request: Request, results: Results, path: Path) -> Iterat
     from fencepost.gates.histories import certificates
 
     written = certificates.write(request.path, path, results, request.options)
-    yield f"certificate {path} ({', '.join(f'{claim}: {proof.verdict}' for claim, proof in written.proofs.items())})"
+    proved = (f"{vocabulary.check(claim)}: {proof.verdict}" for claim, proof in written.proofs.items())
+    yield f"certificate {path} ({', '.join(proved)})"
     for claim, why in written.unproved.items():
-        yield f"            no proof: {claim} ({why})"
+        yield f"            no proof: {vocabulary.check(claim)} ({why})"
 
 
 @app.command(epilog=EPILOG)

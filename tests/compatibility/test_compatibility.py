@@ -19,6 +19,7 @@ import checker
 from cluster import mutants, places
 from cluster.node import cli as lockd
 from fencepost import scenario
+from fencepost.basics import vocabulary
 from fencepost.commands import app
 from fencepost.scenario import hosts_file, suite_file
 from fencepost.scenario.reader import FIELDS
@@ -126,7 +127,7 @@ def test_a_certificate_still_proves_what_it_proved(run: Path) -> None:
     done = fencepost("verify", run, STORED / "certificate.json", cwd=run)
     assert done.returncode == 0, done.stdout + done.stderr
     for claim in ("linearizable", "mutual-exclusion", "fencing", "resource", "leases", "ghosts"):
-        assert claim in done.stdout
+        assert (claim if claim == "linearizable" else vocabulary.check(claim)) in done.stdout
 
 
 def test_what_a_run_did_can_be_done_again(run: Path) -> None:

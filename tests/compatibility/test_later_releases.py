@@ -115,7 +115,7 @@ def test_a_stored_audit_verifies(project):
 def test_an_outage_that_an_earlier_audit_did_not_see_is_a_note(project):
     done = fencepost("audit", "verify", "outage/audit", cwd=project)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert [line for line in done.stdout.splitlines() if line.startswith("note") and "available" in line]
+    assert [line for line in done.stdout.splitlines() if line.startswith("note") and "availability" in line]
     assert fencepost("check", *project.glob("outage/audit/runs/stall/2*"), cwd=project).returncode == 1
 
 

@@ -13,6 +13,7 @@ import checker
 from checker import ClaimResult, Finding, Verdict
 from checker.claims import availability, ghost_locks, node_exits
 from checker.service import judge, outages
+from fencepost.basics import vocabulary
 
 _OUTAGES = (outages.OUTAGE, outages.KEEPS_FAILING, outages.MINORITY_OUTAGE, outages.UNRECOVERED)
 
@@ -24,7 +25,8 @@ def as_released(today: checker.Results, stored: checker.Results) -> tuple[checke
     for name, then in changed.items():
         now = today.claims[name]
         reason = f": {now.findings[0].headline}" if now.findings else ""
-        notes.append(f"{name} was {then.verdict.label}, and is {now.verdict.label} under the current rules{reason}")
+        change = f"was {then.verdict.label}, and is {now.verdict.label} under the current rules"
+        notes.append(f"{vocabulary.check(name)} {change}{reason}")
     return replace(today, claims={**today.claims, **changed}), notes
 
 

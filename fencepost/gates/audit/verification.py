@@ -21,7 +21,7 @@ from checker.claims import availability
 from checker.faults.exemptions import STARVATION
 from checker.history import HistoryError
 from cluster.code_identity import Subject
-from fencepost.basics import audit_folder
+from fencepost.basics import audit_folder, vocabulary
 from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import Exit, UserError
 from fencepost.basics.run_folder import RunFolder
@@ -308,7 +308,7 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
             again = checked.claims[claim].verdict if claim in checked.claims else None
             if (verdict == "invalid") != (again == "invalid"):
                 found.problems.append(
-                    f"{name}: its certificate proves {claim} {verdict}, but its history gives {again}"
+                    f"{name}: its certificate proves {vocabulary.check(claim)} {verdict}, but its history gives {again}"
                 )
     except (HistoryError, OSError, ScenarioError, UserError, ValueError, verifier.Rejected) as problem:
         found.problems.append(f"{run.path}: cannot be verified: {problem}")
@@ -358,10 +358,11 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
             if stated is State.BROKEN and verdict != "invalid" and _has_symptom(stored, checked, claim):
                 continue
             if verdict == "invalid" and stated is State.NOT_PROMISED:
-                found.facts.append(("note", f"{name}: {case.title}: known limit, {claim} is listed as not promised"))
+                limit = f"known limit, the lock does not promise {vocabulary.check(claim)}"
+                found.facts.append(("note", f"{name}: {case.title}: {limit}"))
             elif _contradicts(stated, verdict):
                 found.problems.append(
-                    f"{name}: {case.name} states {claim} as {stated}, but its history gives {verdict}"
+                    f"{name}: {case.name} states {vocabulary.check(claim)} as {stated}, but its history gives {verdict}"
                 )
     if (result := judged(test)).all_bugs:
         return Status.VIOLATION

@@ -10,6 +10,7 @@ from typing import Any
 import checker
 from checker import verifier
 from checker.verifier import Certificate
+from fencepost.basics import vocabulary
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
@@ -21,7 +22,7 @@ def write(history: Path, path: Path, results: checker.Results, options: checker.
 
     certificate = certificates.certify(history, results, options)
     if not certificate.proofs:
-        reasons = "; ".join(f"{claim}: {why}" for claim, why in certificate.unproved.items())
+        reasons = "; ".join(f"{vocabulary.check(claim)}: {why}" for claim, why in certificate.unproved.items())
         raise UserError(f"--certificate: none of the verdicts can be proved ({reasons})")
     certificates.write(path, certificate)
     return certificate
@@ -52,9 +53,9 @@ class ProvedVerdicts:
             if claim == "linearizable":
                 yield f"proved: {history} is {'' if verdict == 'valid' else 'not '}linearizable"
             else:
-                yield f"proved: {claim} is {verdict}"
+                yield f"proved: the check '{vocabulary.check(claim)}' {'passed' if verdict == 'valid' else 'failed'}"
         for claim, why in self.unproved.items():
-            yield indented(f"no proof: {claim} ({why})")
+            yield indented(f"no proof: {vocabulary.check(claim)} ({why})")
         if given := self._given():
             yield f"given: {', '.join(given)}"
 

@@ -102,7 +102,7 @@ def _merged(first: BugEntry, later: BugEntry) -> BugEntry:
         return first
     step, violation = (first, later) if first.claim == asserted.CLAIM else (later, first)
     if step.is_diagnosed and not violation.is_diagnosed:
-        also = "Also", f"{violation.kind} (`{violation.claim}`)"
+        also = "Also", f"{violation.kind} (check: {vocabulary.check(violation.claim)})"
         return replace(step, covers=(*step.covers, violation.claim)).shown_with(also)
     return replace(violation, covers=(*violation.covers, *step.covers, step.claim)).shown_with(*step.more)
 
@@ -239,7 +239,7 @@ def _failed_checks(results: Mapping[str, Any]) -> Iterator[str]:
     yield "## A violation of each failed check\n"
     quoted: list[str] = []
     for claim, finding in first.items():
-        lines = f"{claim}: {vocabulary.with_adapter_names(finding.message)}".splitlines()
+        lines = f"{vocabulary.check(claim)}: {vocabulary.with_adapter_names(finding.message)}".splitlines()
         is_whole = claim in _WITH_REASONING or not finding.operations
         if claim == node_exits.CLAIM:  # the message ends with the log's end
             del lines[2 : -MESSAGE_LINES_MAX + 2]

@@ -91,11 +91,11 @@ def test_every_claim_is_proved_or_it_is_said_why_not(fencepost: Fencepost, tmp_p
     path, certificate = tmp_path / "history.jsonl", tmp_path / "certificate.json"
     path.write_text("".join(export(History.of(script.events(f"1 acquire a\n1 ok {2**63}")), Target.JSONL)))
     checked = fencepost("check", path, "--claims", "linearizable,fencing,beliefs", "--certificate", certificate)
-    assert "(linearizable: valid, fencing: valid)" in checked.stdout
-    assert "no proof: beliefs (the check only counts overlaps, and is never violated)" in checked.stdout
+    assert "(linearizability: valid, monotonic tokens: valid)" in checked.stdout
+    assert "no proof: believed overlaps (" in checked.stdout
     verified = fencepost("verify", path, certificate, "--json")
     assert json.loads(verified.stdout)["claims"] == {"linearizable": "valid", "fencing": "valid"}
-    assert "proved: fencing is valid\nno proof: beliefs" in fencepost("verify", path, certificate).stdout
+    assert "'monotonic tokens' passed\nno proof: believed overlaps" in fencepost("verify", path, certificate).stdout
     nothing = fencepost("check", path, "--claims", "beliefs", "--certificate", certificate)
     assert nothing.returncode == 254
     assert "--certificate: none of the verdicts can be proved (beliefs: the check only counts" in nothing.stderr

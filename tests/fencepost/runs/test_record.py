@@ -165,7 +165,7 @@ def test_verify_names_the_claims_that_a_certificate_does_not_mention(tmp_path):
     results = {"claims": claims, "operations": {}, "coverage": {}, "seconds": 0}
     (tmp_path / "results.json").write_text(json.dumps(results))
     (line,) = (line for line in fencepost("verify", tmp_path, proof).stdout.splitlines() if "no proof" in line)
-    assert "available" in line
+    assert "availability" in line
     assert "INVALID" in line
 
 
