@@ -23,6 +23,7 @@ from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.gates.audit import runner, verification
 from fencepost.gates.audit.assessment import FAILED, PASSED, WARNED
 from fencepost.output import terminal
+from fencepost.results.entries.bug_entry import wrapped
 from fencepost.scenario import release_artefacts
 
 _STRICT_EXITS = {PASSED: Exit.VALID, WARNED: Exit.COVERAGE, FAILED: Exit.VIOLATED}
@@ -112,6 +113,7 @@ def audit_verify(
     subject: Annotated[
         str | None, typer.Option(metavar=release_artefacts.METAVAR, help="Require that this is what was audited.")
     ] = None,
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Also print the details of each run.")] = False,
 ) -> None:
     """Check an audit's files and signature, and derive its result again.
 
@@ -121,8 +123,13 @@ def audit_verify(
     if (signers is None) is not (identity is None):
         raise UserError("--signers and --identity must be given together")
     found = verification.verify(folder, signers, identity, subject)
-    for label, text in [*found.facts, *(("problem", problem) for problem in found.problems)]:
-        print(indented(f"{label:<11} {text}"))
+    facts = [(label, text) for label, text in found.facts if verbose or label != verification.DETAIL]
+    if hidden := len(found.facts) - len(facts):
+        facts.append(("details", f"-v shows {hidden} more"))
+    for label, text in facts:
+        print(*wrapped(f"{label:<11} ", text), sep="\n")
+    for problem in found.problems:
+        print(indented(f"problem     {problem}"))
     state = "does not verify" if found.problems else "intact, signed" if found.signed else "intact, not signed"
     if strict and not found.problems:
         state += f", {found.result}"

@@ -116,6 +116,9 @@ def test_an_outage_that_an_earlier_audit_did_not_see_is_a_note(project):
     done = fencepost("audit", "verify", "outage/audit", cwd=project)
     assert done.returncode == 0, done.stdout + done.stderr
     assert [line for line in done.stdout.splitlines() if line.startswith("note") and "availability" in line]
+    whole = fencepost("audit", "verify", "outage/audit", "-v", cwd=project)
+    shown = [("client pauses" in one.stdout, "4 times" in one.stdout) for one in (done, whole)]
+    assert shown == [(True, False), (True, True)], "gaps are always shown, and details on request"
     assert fencepost("check", *project.glob("outage/audit/runs/stall/2*"), cwd=project).returncode == 1
 
 

@@ -21,6 +21,7 @@ from checker.claims import availability
 from checker.faults.exemptions import STARVATION
 from checker.history import HistoryError
 from cluster.code_identity import Subject
+from cluster.plurals import counted
 from fencepost.basics import audit_folder, vocabulary
 from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import Exit, UserError
@@ -31,6 +32,7 @@ from fencepost.gates.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.gates.audit.fault_table import RULES
 from fencepost.gates.suites import sanity_checks
 from fencepost.gates.suites.entry_runner import entry_of
+from fencepost.results.gap import Kind
 from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.results.of_test import judged
 from fencepost.results.stored_results import read_content, read_ending
@@ -41,6 +43,9 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.store import index
 from fencepost.scenario import ScenarioError, release_artefacts
 from workloads.script_thread_mapping import STEP
+
+#: The label of the facts that are printed only on request.
+DETAIL = Kind.DETAIL.label.lower()
 
 
 class _Resource(msgspec.Struct):
@@ -129,7 +134,7 @@ def verify(
     found.facts += [
         ("warning", f"{file.relative_to(folder)} {why}: {stored_secrets.ADVICE}") for file, why in secrets.found
     ]
-    found.facts.append(("secrets", secrets.scope))
+    found.facts.append(("warning" if secrets.unreadable else DETAIL, secrets.scope))
     if not found.problems:  # otherwise these are not the histories that the statement is about
         _derive(folder, statement, found)
     try:
@@ -139,8 +144,9 @@ def verify(
         return found
     found.signed = key is not None
     unchecked = f"key {key}, whose owner was not checked; use --signers and --identity"
+    unsigned = "none, so nothing shows who made this audit or that its runs really happened"
     found.facts.append(
-        ("signer", "none" if key is None else unchecked if signers is None else f"{identity}, key {key}")
+        ("signer", unsigned if key is None else unchecked if signers is None else f"{identity}, key {key}")
     )
     return found
 
@@ -160,9 +166,10 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     tied = (one for run in runs for one in RunFolder(store / run.folder).components())
     found.problems += unsupported_subjects([one.digest.get("sha256") for one in statement.subject], tied)
     found.facts += [("what ran", label) for label in sorted({run.label for run in runs if run.label})]
-    found.facts.append(
-        ("evidence", f"runs checked again: {len(runs)}; verdicts proved by certificate: {found.certified}")
-    )
+    found.facts += [
+        ("checked", f"the files' checksums, and the recorded calls of {counted(len(runs), 'run')}"),
+        (DETAIL, f"an independent verifier checked the proofs of {counted(found.certified, 'verdict')}"),
+    ]
     if stated.runs is None:
         derived = {"result": _derive_legacy(store, stated, runs, entries, found)}
     else:
@@ -253,7 +260,8 @@ def _check_earlier_bugs(stated: _Predicate, entries: Mapping[str, Entry], found:
 
 def _add_result(assessment: Assessment, stated: _Predicate, subject: _Resource, found: Verification) -> None:
     summary = replace(assessment.summary(subject.name), lists_children=False)
-    found.facts += [("planted", run.entry.name) for run in assessment.runs if run.planted]
+    planted = dict.fromkeys(run.entry.name for run in assessment.runs if run.planted)
+    found.facts += [("planted bug", f"{name} tests the suite, with a lock broken on purpose") for name in planted]
     found.facts += [(label.lower(), text) for label, text in summary.remarks(verbose=True)]
     found.facts.append(("result", f"{summary.headline} ({summary.extent})"))
     if stated.tests not in (None, [_ListedTest(one.name, one.spec.only, len(one.cases)) for one in assessment.scopes]):

@@ -15,6 +15,7 @@ from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from tests.fencepost import everyones_lock
 from tests.fencepost.audit.file_lock import FLOCK
+from tests.fencepost.printed import unwrapped
 
 
 @pytest.mark.slow
@@ -30,9 +31,9 @@ def test_the_filter_and_the_untried_faults_are_in_the_page_the_statement_and_ver
     assert (scope["filter"], scope["cases"]) == (["kill"], len(ran))
     assert set(scope["faultsNotTried"]) == stored["guarantees"].keys() - {case["fault"] for case in ran} != set()
     assert "the fault client-pause" in statement["predicate"]["untested"]
-    verified = everyones_lock.fencepost("audit", "verify", "audit", cwd=tmp_path)
+    verified = everyones_lock.fencepost("audit", "verify", "audit", "-v", cwd=tmp_path)
     assert verified.returncode == 0, verified.stdout
-    for text in (html.unescape((tmp_path / "audit/audit.html").read_text()), verified.stdout):
+    for text in (html.unescape((tmp_path / "audit/audit.html").read_text()), unwrapped(verified.stdout)):
         for fact in ("filtered to kill", f"{len(ran)} case", "client-pause"):
             assert fact in text
         assert all(row in text for row in scope["faultsNotTried"])

@@ -20,6 +20,7 @@ from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.provenance.code_copy import CodeCopy
 from fencepost.scenario import program_adapter_file
 from tests.fencepost import everyones_lock
+from tests.fencepost.printed import unwrapped
 from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
 
@@ -193,7 +194,7 @@ def test_an_audit_does_not_contain_its_signing_key(tmp_path):
     verified = fencepost("audit", "verify", tmp_path / "audits/1.0")
     assert verified.returncode == 0
     assert f"release ({secret_files.PRIVATE_KEY})" in (tmp_path / "audits/1.0/audit.html").read_text()
-    assert stored_secrets.ADVICE not in verified.stdout
+    assert stored_secrets.ADVICE not in unwrapped(verified.stdout)
 
     # The smaller copy is still the same program.
     (run,) = (tmp_path / "audits/1.0/runs").glob("*/2*")
@@ -203,7 +204,7 @@ def test_an_audit_does_not_contain_its_signing_key(tmp_path):
 
     # An earlier version stored the key.
     shutil.copy(tmp_path / "release", run / "code/library")
-    assert stored_secrets.ADVICE in fencepost("audit", "verify", tmp_path / "audits/1.0").stdout
+    assert stored_secrets.ADVICE in unwrapped(fencepost("audit", "verify", tmp_path / "audits/1.0").stdout)
 
 
 def test_doctor_finds_secrets_in_stores_findings_and_audits(tmp_path, monkeypatch):

@@ -108,7 +108,7 @@ def test_an_audit_without_a_grant_does_not_pass(project):
 def test_an_audit_and_its_verification_show_caveats(project):
     fencepost("audit", "waived.yaml", "--subject", "locks.py", "--out", "audit", cwd=project)
     assert SKIPPED in (project / "audit/audit.html").read_text()
-    assert f"note        waived: {SKIPPED}" in fencepost("audit", "verify", project / "audit").stdout
+    assert f"waived: {SKIPPED}" in unwrapped(fencepost("audit", "verify", project / "audit").stdout)
 
 
 @pytest.mark.slow
