@@ -122,9 +122,9 @@ def with_adapter_names(text: str) -> str:
 
 
 def _failed_acquires(found: re.Match[str]) -> str:
-    seconds = float(found[2]) - float(found[1])
+    seconds = round((float(found[2]) - float(found[1])) * 1000) // 100 / 10  # a lower bound, so rounded down
     # Less than a second is the length of a call, and says nothing about how long the lock was stuck.
-    return "an acquire failed" if seconds < 1 else f"no acquire succeeded for {seconds:.1f} s"
+    return "an acquire failed" if seconds < 1 else f"no acquire succeeded for at least {seconds:.1f} s"
 
 
 def capitalized(text: str) -> str:

@@ -46,7 +46,7 @@ def test_the_entry_of_a_real_cluster_is_true(name, tmp_path):
 @pytest.mark.parametrize(
     ("name", "row", "statement"),
     [
-        ("ra-336", "sentence", "no acquire succeeded for 30.0 s"),
+        ("ra-336", "sentence", "no acquire succeeded for at least 30.0 s"),
         ("ra-lost-renewal", "sentence", "old (lock1) confirmed the lock to client 0, and granted its token again"),
         ("redis-py-3560", "sentence", "n3 confirmed the lock to client 0, and"),
         ("ra-searched-renewal", "when", "partition of lock2; large-packets of lock3"),

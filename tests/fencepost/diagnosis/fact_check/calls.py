@@ -318,7 +318,7 @@ CLAUSES = {
     "a waiter was overtaken by one that asked {time} later": _overtaken,
     # Outages
     "the lock should have been free": _is_free,
-    "no acquire succeeded for {time}": _no_grant_for,
+    "no acquire succeeded for at least {time}": _no_grant_for,
     "an acquire failed": lambda run: not run.is_ok(run.cited[-1]),
     rf"(?:clients? ([\d, ]*\d)|the clients of {{nodes}}) failed to ({'|'.join(_TASKS)}) for {{time}}": _kept_failing,
     "no (acquire)() succeeded after healing, from {time} to {time}": _every_call_failed,
