@@ -26,6 +26,8 @@ PYTEST = sys.executable, "-m", "pytest"
 #: Stands for the tests of the part `lint`.
 LINTERS = "make lint"
 LOG_LINES_SHOWN = 150
+#: Parts run in threads, and `print` writes a text and its newline separately.
+_PRINTING = threading.Lock()
 
 
 @dataclass
@@ -62,7 +64,8 @@ class Work:
         return [*PYTEST, "-rfEs", f"--dist={self.part.dist}", *options]
 
     def run(self) -> None:
-        print(f"{self.part.name}: running {len(self.missing)}; see {self.file('log')}")
+        with _PRINTING:
+            print(f"{self.part.name}: running {len(self.missing)}; see {self.file('log')}")
         self.file("tests").write_text("\n".join(self.missing))
         self.file("tsv").unlink(missing_ok=True)
         commit = current_commit()
@@ -71,9 +74,10 @@ class Work:
             commit += " (changed meanwhile)"
         self.progress.record(self._outcomes(code), commit)
         self.save()
-        if not self.passed:
-            print("\n".join(self.file("log").read_text(errors="replace").splitlines()[-LOG_LINES_SHOWN:]))
-        print(self.row())
+        with _PRINTING:
+            if not self.passed:
+                print("\n".join(self.file("log").read_text(errors="replace").splitlines()[-LOG_LINES_SHOWN:]))
+            print(self.row())
 
     def _execute(self) -> int:
         # With CI set, a test fails if the machine lacks what it needs. A sample may need more than tests/needs has.
