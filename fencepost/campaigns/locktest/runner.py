@@ -109,7 +109,7 @@ def run(
             try:
                 with shown(test.progress, console), adapters.pinned():
                     record.write(folder, scenario)
-                    write_text(folder.scenario, dump(scenario))
+                    schema.write_linked(folder.scenario, dump(scenario))
                     if test.interrupts.first is None:
                         with disk_space.reserved(folder.path):
                             event_loop.run(test.run(console))

@@ -12,7 +12,13 @@ import pytest
 import yaml
 
 from fencepost import scenario
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest.cases import standard_cases
+from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.running.case_directories import prepare_case
 from fencepost.scenario import schema, shipped, suite_file
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
 from fencepost.scenario.syntax.yaml_document import Item
 from tests.fencepost.typed import fencepost
 
@@ -76,7 +82,7 @@ def test_a_typo_is_invalid(text: str, right: str, wrong: str):
     [
         *((f"new {kind} a", "*.yaml") for kind in ("scenario", "suite", "library", "system")),
         ("new story", "*.yaml"),
-        ("run split-brain --place sim", "store/split-brain/*/repro.yaml"),
+        ("run split-brain --place sim", "store/split-brain/*/*.yaml"),
         pytest.param("shrink split-brain --place sim --for 2s -j 1", "*.min.yaml", marks=pytest.mark.slow),
     ],
 )
@@ -84,6 +90,20 @@ def test_a_generated_file_links_a_schema_that_moves_with_it(command: str, patter
     (tmp_path / "here").mkdir()
     fencepost(*command.split(), cwd=tmp_path / "here")
     files = list(Path(shutil.move(tmp_path / "here", tmp_path / "there")).glob(pattern))
+    assert_linked(files)
+
+
+def test_the_files_of_a_case_that_passes_link_the_schema(tmp_path: Path):
+    test, folder, whole = RunFolder(tmp_path), RunFolder(tmp_path / "case"), for_test("planted:Correct", LockTestSpec())
+    test.code.mkdir()
+    folder.path.mkdir()
+    schema.write_linked(test.scenario, scenario.dump(whole))
+    case, *_ = standard_cases.cases(subject_of(whole))
+    prepare_case(case.scenario, None, case.title, folder, test)
+    assert_linked([test.scenario, folder.scenario, folder.repro])
+
+
+def assert_linked(files: list[Path]):
     assert files
     for file in files:
         link = file.read_text().splitlines()[0].partition("$schema=")[2]

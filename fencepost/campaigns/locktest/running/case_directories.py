@@ -36,10 +36,11 @@ def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
 def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: RunFolder, test: RunFolder) -> None:
     record.write(folder, scenario, rules)
     text = scenarios.dump(scenario)
-    write_text(folder.scenario, f"# {title}\n{text}")
-    write_text(folder.repro, f"# {title}\n{text if scenario.deployment is None else dump_repro(scenario)}")
+    heading = f"{schema.LINK}# {title}\n"
+    write_text(folder.scenario, heading + text)
+    write_text(folder.repro, heading + (text if scenario.deployment is None else dump_repro(scenario)))
     shutil.copytree(test.code, folder.code, copy_function=link_or_copy)
-    for file in (test.versions, test.requirements):
+    for file in (test.versions, test.requirements, test.path / schema.FILE):
         if file.exists():
             link_or_copy(file, folder.path / file.name)
 
