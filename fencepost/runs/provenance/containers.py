@@ -174,6 +174,12 @@ def host_mounts(run: RunFolder) -> list[tuple[str, str | None]]:
     return found
 
 
+def with_mounts(label: str, run: RunFolder) -> str:
+    """Return the label of what a run tested with its mounts, since an image may be only their runtime."""
+    names = ", ".join(dict.fromkeys(name for name, _ in host_mounts(run)))
+    return f"{label}, with {names} mounted" if names else label
+
+
 def mounts_unknown_code(run: RunFolder) -> bool:
     """Return whether a service mounts something of the host that has no digest, such as a directory."""
     return any(digest is None for _, digest in host_mounts(run))

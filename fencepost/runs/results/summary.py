@@ -21,7 +21,7 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import Row
 from fencepost.results.gap import Kind
 from fencepost.results.stored_results import finding_of
-from fencepost.runs.provenance import code_copy
+from fencepost.runs.provenance import code_copy, containers
 from fencepost.runs.results import analysis, stored_bugs
 from fencepost.runs.results.outcome import Outcome
 
@@ -70,7 +70,8 @@ def _tested(outcome: Outcome) -> Iterator[Row]:
     if (subject := outcome.folder.subject()) is None:
         return
     python = subject.code_sha256 and outcome.folder.section("library").get("python")
-    yield "Tested", f"{subject.label} on Python {python}" if python else subject.label
+    label = f"{subject.label} on Python {python}" if python else subject.label
+    yield "Tested", containers.with_mounts(label, outcome.folder)
     server = outcome.folder.section("system").get("version")
     if outcome.scenario.library is not None and server and server != subject.label:
         yield "Server", str(server)

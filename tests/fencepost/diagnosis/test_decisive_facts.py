@@ -10,13 +10,14 @@ import checker
 from checker import History, Options, Promises
 from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
-from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.campaigns.locktest.results import bug_entries, summary
 from fencepost.results.bugs import same_bug
 from fencepost.results.diagnosis import culprit, facts, mistakes, source_lines
 from fencepost.results.diagnosis.blame import Blame
 from fencepost.results.diagnosis.clusters import diagnose, wording
 from fencepost.results.diagnosis.clusters.cluster import Cluster
 from fencepost.results.entries import bug_entry, phrases
+from fencepost.results.lock_test import LockTestResult
 from fencepost.runs.results import bug_report, step_table
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from tests.fencepost.diagnosis import recorded_clusters
@@ -101,7 +102,7 @@ def test_a_replica_that_stays_behind_is_one_entry_with_its_own_log(tmp_path):
     assert "4.100 s  n1  ERROR no such lease" in entry.logs
 
 
-def test_an_issue_names_what_the_image_does_not_contain(tmp_path):
+def test_an_issue_and_a_summary_name_what_the_image_does_not_contain(tmp_path):
     recording, folder = recorded_clusters.load("etcd-12535"), RunFolder(tmp_path)
     types = {"/server.py": "bind", "/plugins": "bind", "/scratch": "volume"}
     mounts = [{"type": type, "source": f"/home/private{target}", "target": target} for target, type in types.items()]
@@ -112,6 +113,8 @@ def test_an_issue_names_what_the_image_does_not_contain(tmp_path):
     bug_report.write(folder, checker.check(recording.events, ["asserted"]).to_dict(), recording.events)
     counts = {"server.py": 1, "0123abcd": 1, "plugins": 1, "scratch": 0, "private": 0}
     assert {text: folder.issue.read_text().count(text) for text in counts} == counts
+    [(_, tested)] = summary.of(LockTestResult("lock", "python", "", 0, 1, str(tmp_path), {}, [], [], [], {}, [])).facts
+    assert {text: tested.count(text) for text in counts} == counts | {"0123abcd": 0}
 
 
 def test_a_cut_off_leader_s_late_renewal_is_no_mistake_of_the_client():

@@ -13,6 +13,7 @@ from checker.severity import harm_of, headline, worst_first
 from cluster.plurals import counted
 from fencepost.basics import vocabulary
 from fencepost.basics.command_hints import in_store
+from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
 from fencepost.basics.vocabulary import plain
 from fencepost.campaigns.locktest.results import bug_entries
@@ -23,6 +24,7 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import WIDTH, Row
 from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.results.of_test import result_of
+from fencepost.runs.provenance import containers
 
 #: How often a running test is searched for new bugs.
 LIVE_INTERVAL_S = 0.5
@@ -48,7 +50,7 @@ def of(test: LockTestResult, *, drawn: bool = False) -> Summary:
         "; ".join(_news(test)),
         f"{test.tally} in {test.seconds:.0f} s",
         severity=test.summary,
-        facts=[("Tested", f"{test.library} on {test.server}")],
+        facts=[("Tested", containers.with_mounts(f"{test.library} on {test.server}", RunFolder(Path(test.folder))))],
         bugs=bugs,
         tables=list(_tables(test)),
         rows=[("Coverage", coverage.sentence(test.coverage))] if test.coverage else [],
