@@ -9,6 +9,8 @@ from fencepost.results.fault_rows import CLIENT_KILLS, CLIENT_PAUSES, NO_FAULT, 
 
 #: If more of a fault's challenged locks are blind, the reader is told which timeout would change that.
 BLIND_SHARE_MAX = 0.25
+#: A test shifts a client's clock before the acquire. That counts as no chance, but is not untested.
+_LABELS = {"client clocks": "a clock jump of the current holder"}
 
 
 def phrases(chances: Chances) -> Iterator[str]:
@@ -17,7 +19,7 @@ def phrases(chances: Chances) -> Iterator[str]:
     for row, counts in by_row(chances).items():
         for guarantee, count in counts.guarantees.items():
             if phrase := _phrase(row, guarantee, count):
-                faults.setdefault(phrase, []).append(row_label(row))
+                faults.setdefault(phrase, []).append(_LABELS.get(label := row_label(row), label))
     for phrase, rows in faults.items():
         yield phrase.format(", ".join(rows))
 

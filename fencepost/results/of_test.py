@@ -140,7 +140,7 @@ def _limits(test: LockTestResult) -> Iterator[Gap]:
         yield Gap(Kind.KNOWN_LIMIT, f"{limit.reason}: {harm_of(limit.claims[0])}. {advice}")
     if test.only:
         yield Gap(Kind.NOT_TESTED, f"all but -k {', '.join(test.only)}")
-    possible = (row for row in test.untested if row not in test.not_tested)
+    possible = (row for row in test.untested if row in test.left_out or row not in test.not_tested)
     for phrase, rows in grouped(possible, partial(_why_untested, test)).items():
         yield Gap(Kind.NOT_TESTED, f"{', '.join(map(row_label, rows))}: {phrase}")
     if test.partly_tested:

@@ -147,3 +147,11 @@ def test_the_own_python_is_preferred_and_a_missing_one_is_named(monkeypatch, tmp
     monkeypatch.setenv("PYENV_ROOT", str(tmp_path))
     with pytest.raises(venvs.InstallError, match=r"need Python 3\.99, .*uv python install"):
         interpreters.find("3.99")
+
+
+def test_an_environment_without_packages_announces_no_installation(tmp_path, monkeypatch):
+    monkeypatch.setattr(resolution, "resolve", lambda *_: ())
+    monkeypatch.setattr(venvs.environment, "_install", lambda *_: None)
+    said = []
+    venvs.build([], said.append, cache=tmp_path)
+    assert [line.startswith("installing") for line in said] == [False]

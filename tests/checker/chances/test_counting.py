@@ -72,6 +72,13 @@ def test_the_table_asks_for_a_next_holder_if_a_rival_met_only_the_killed_one():
     assert ["next holder" in note for note in no_chance.phrases(chances)] == [True]
 
 
+@pytest.mark.parametrize(("jump_s", "gaps"), [(1, [True]), (3, [])])
+def test_a_clock_jump_before_the_acquire_leaves_only_that_of_a_holder_untested(jump_s, gaps):
+    jump = fault("client-clock", "client-1", jump_s, 6, clock="wall", jump=-60 * 10**9)
+    chances = check("mutual-exclusion", jump + acquire(2, 1) + refusal(4)).chances
+    assert ["current holder" in note for note in no_chance.phrases(chances)] == gaps
+
+
 @pytest.mark.parametrize(("restarted_s", "chances"), [(2.5, 0), (4, 1)])
 def test_kills_are_a_full_crash_if_all_nodes_are_dead_at_once(restarted_s, chances):
     kills = fault("kill", "n2", 2, restarted_s) + fault("kill", "n1 n3", 3, 4.5)

@@ -94,6 +94,11 @@ def test_a_cluster_on_hosts_gets_the_cases_and_the_search_of_a_users_own_service
     assert left_out >= with_root - without
     assert always_left_out == planned(dict.fromkeys(SHAPING, NO_PROXY))[1] == set(), "no audit could pass"
 
+    subject = subject_of(replace(scenario, unavailable=dict.fromkeys(SHAPING, NO_PROXY)))
+    machine_gaps.record(subject, plan := Plan(subject, cluster_of(subject)), omissions := Omissions())
+    partly = {row for row, (reason, _) in omissions.impossible.items() if "only some" in reason}
+    assert partly == omissions.impossible.keys() & {one.fault.row for one in plan.planned()} != set()
+
 
 @pytest.mark.parametrize(
     ("setting", "fault", "expected"),

@@ -2,6 +2,8 @@
 
 from types import SimpleNamespace
 
+from msgspec.structs import replace
+
 from fencepost.campaigns.locktest.planning import time_needed
 from fencepost.campaigns.locktest.planning.agenda import Agenda
 from fencepost.campaigns.locktest.planning.state import LockTestState
@@ -24,6 +26,7 @@ def test_the_first_estimate_names_the_faults_that_will_not_fit_and_leaves_the_du
     agenda.beyond_limit = [agenda.open[name] for name in "bcd"]
     forecast = progress.forecast()
     assert [word in forecast for word in (" min", "partition", "failover", "reply lost")] == [False, True, True, False]
+    assert not any(map(str.isdigit, forecast)), "the number of cases that will not fit is unknown"
     result = LockTestResult("lock", "", "", 0, 1080, "", {}, [], [], [], {}, [], left_out={"partition": ["b"]})
     [note] = time_needed.noted(result, Agenda(whole_s=agenda.whole_s)).notes
     assert "60 min" in note
@@ -72,6 +75,21 @@ def test_skipped_cases_have_one_count_and_are_listed_apart_from_those_that_never
     lines = [text for label, text in summary.of(result).remarks() if label == "Not tested"]
     assert [("paused" in line, "renewals" in line) for line in lines] == [(True, False), (False, True)]
     assert ("2 skipped" in result.tally, "2 cases skipped" in result.summary) == (True, True)
+
+
+def test_a_fault_that_is_partly_impossible_also_says_why_its_other_cases_did_not_run():
+    result = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [], left_out={"links fail": ["flapping"]})
+    result = replace(result, not_tested={"links fail": "no proxy"}, left_out_reasons={"links fail": "no time"})
+    lines = [text for label, text in summary.of(result).remarks() if label == "Not tested"]
+    assert [("no time" in line, "no proxy" in line) for line in lines] == [(True, False), (False, True)]
+
+
+def test_only_the_suite_advises_on_the_time_of_its_test():
+    result, agenda = LockTestResult("lock", "", "", 3, 80, "", {}, [], [], [], {}, []), Agenda(deadline_s=80)
+    alone = time_needed.noted(result, agenda)
+    with time_needed.reported_to(print):
+        in_suite = time_needed.noted(result, agenda)
+    assert (len(alone.notes), in_suite.notes, in_suite.needs_s) == (1, [], alone.needs_s)
 
 
 def test_a_standstill_says_what_it_waits_for():
