@@ -26,6 +26,7 @@ from fencepost.output.report.picture_svg import Drawn
 from fencepost.output.summary import Summary, Table
 from fencepost.results.bugs import same_bug
 from fencepost.results.bugs.bug import Bug
+from fencepost.runs.provenance import containers
 from fencepost.runs.results import stored_bugs
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
@@ -57,6 +58,10 @@ class Audit:
     def worse(self) -> list[str]:
         return [row.scenario for row in self.rows if row.change is Change.WORSE]
 
+    def _tested(self) -> str:
+        runs = (RunFolder(run.entry.folder) for run in self.assessment.runs if run.entry.folder and not run.planted)
+        return containers.with_mounts("; ".join(self.ran) or "nothing", *runs)
+
     def summary(self, out: Path) -> Summary:
         """Return the summary of the audit in `out`, with commands for this shell."""
         summary = self.assessment.summary(self.subject.release)
@@ -65,7 +70,7 @@ class Audit:
         rows += (("Note", f"{file} names your home directory") for file in private.values())
         return replace(
             summary,
-            facts=[("Tested", "; ".join(self.ran) or "nothing")],
+            facts=[("Tested", self._tested())],
             bugs=[bug.with_id(command(self._replay(bug.folder))) for bug in self._bugs()],
             tables=[Overview(self.assessment.table or FaultTable(), self.baseline_table).worded(), self._comparison()],
             rows=rows,

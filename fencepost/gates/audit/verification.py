@@ -36,7 +36,7 @@ from fencepost.results.gap import Kind
 from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.results.of_test import judged
 from fencepost.results.stored_results import read_content, read_ending
-from fencepost.runs.provenance import stored_secrets
+from fencepost.runs.provenance import containers, stored_secrets
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
@@ -165,7 +165,8 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, found) for run in runs}
     tied = (one for run in runs for one in RunFolder(store / run.folder).components())
     found.problems += unsupported_subjects([one.digest.get("sha256") for one in statement.subject], tied)
-    found.facts += [("what ran", label) for label in sorted({run.label for run in runs if run.label})]
+    labels = {containers.with_mounts(run.label, RunFolder(store / run.folder)) for run in runs if run.label}
+    found.facts += [("what ran", label) for label in sorted(labels)]
     found.facts += [
         ("checked", f"the files' checksums, and the recorded calls of {counted(len(runs), 'run')}"),
         (DETAIL, f"an independent verifier checked the proofs of {counted(found.certified, 'verdict')}"),

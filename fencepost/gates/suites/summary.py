@@ -21,6 +21,7 @@ from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
 from fencepost.results.stored_results import results_of
+from fencepost.runs.provenance import containers
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 
@@ -110,8 +111,8 @@ class Summary:
     @property
     def subjects(self) -> list[str]:
         """The names and versions of the code that the runs tested."""
-        found = (RunFolder(entry.folder).subject() for entry in self.entries if entry.folder is not None)
-        return sorted({subject.label for subject in found if subject is not None})
+        runs = (RunFolder(entry.folder) for entry in self.entries if entry.folder is not None)
+        return sorted({containers.with_mounts(subject.label, run) for run in runs if (subject := run.subject())})
 
     @property
     def commits(self) -> list[str]:

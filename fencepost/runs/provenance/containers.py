@@ -174,9 +174,9 @@ def host_mounts(run: RunFolder) -> list[tuple[str, str | None]]:
     return found
 
 
-def with_mounts(label: str, run: RunFolder) -> str:
-    """Return the label of what a run tested with its mounts, since an image may be only their runtime."""
-    names = ", ".join(dict.fromkeys(name for name, _ in host_mounts(run)))
+def with_mounts(label: str, *runs: RunFolder) -> str:
+    """Return the label of what the runs tested with their mounts, since an image may be only a runtime."""
+    names = ", ".join(dict.fromkeys(name for run in runs for name, _ in host_mounts(run)))
     return f"{label}, with {names} mounted" if names else label
 
 
