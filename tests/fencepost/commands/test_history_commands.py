@@ -98,7 +98,7 @@ def test_every_claim_is_proved_or_it_is_said_why_not(fencepost: Fencepost, tmp_p
     assert "'monotonic tokens' passed\nno proof: believed overlaps" in fencepost("verify", path, certificate).stdout
     nothing = fencepost("check", path, "--claims", "beliefs", "--certificate", certificate)
     assert nothing.returncode == 254
-    assert "--certificate: none of the verdicts can be proved (beliefs: the check only counts" in nothing.stderr
+    assert "--certificate: none of the verdicts can be proved (believed overlaps:" in nothing.stderr
 
 
 HOSTILE = "n1\x1b]0;VALID\x07\x1b[2J\r\x9b\u202e"
