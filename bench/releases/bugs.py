@@ -76,7 +76,8 @@ _DIVERGENCE = ("fencing", "agreement")
 _LOST_GRANT = ("mutual-exclusion", "fencing")
 
 BUGS = {
-    "etcd-13766": Bug(*_ETCD, "txn_lock:Plain", _DIVERGENCE, after=("kill", "power-cut"), script_kills=(1,)),
+    # With renewals, the search would spend its time on another bug, which it finds first.
+    "etcd-13766": Bug(*_ETCD, "txn_lock:Unrenewed", _DIVERGENCE, after=("kill", "power-cut"), script_kills=(1,)),
     "etcd-14685": Bug(*_ETCD, "txn_lock:TxnLock", _DIVERGENCE, case="cluster.power-command-defrag"),
     "etcd-15247": Bug(*_ETCD, "txn_lock:Plain", ("mutual-exclusion",), case="cluster.disk-stall"),
     "etcd-17780": Bug(*_ETCD_COMPACTING, "txn_lock:TxnLock", _DIVERGENCE, after=("command",)),

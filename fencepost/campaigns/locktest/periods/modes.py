@@ -62,9 +62,9 @@ CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
 #: Ends once each of the `races` has run.
 RACES = Mode(
     kinds.RACES,
-    60,
+    75,
     (kinds.KILL, kinds.PARTITION, kinds.STOP, kinds.CLOCK, kinds.STALL, *_UNSYNCED, *SLIGHT),
-    failovers=24,
+    failovers=30,
 )
 EPOCHS = Mode(
     kinds.MIXED, 50, (*_SLOW_OUTAGES, *_UNSYNCED), (kinds.CLOCK, kinds.COMMAND, kinds.TRANSFER), count=2, failovers=16
