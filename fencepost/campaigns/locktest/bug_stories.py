@@ -50,7 +50,7 @@ class Shrinker:
         """Return the bug's story, or why it has none. `target` gives the directory for a story of that name."""
         hint = f"no short one was found; `fencepost shrink {bug.id}` tries for longer"
         if not bug.evidence or self.interrupts.first or time.monotonic() >= self.until:
-            return hint
+            return f"none was tried; `fencepost shrink {bug.id}` looks for a short one"
         self.say(f"shrinking {bug.entry.name} ({bug.id}) to a short story, on fresh clusters; Ctrl-C skips this")
         name, run, story = f"story.{bug.id}", RunFolder(bug.folder), None
         reduction = Reduction(

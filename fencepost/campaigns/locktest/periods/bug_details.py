@@ -77,8 +77,8 @@ def _replay(scenario: Scenario, claim: str, kinds: Kinds, usual_s: float) -> Sce
 def _needs(reduction: Reduction, searcher: Searcher, usual_s: float) -> str:
     kinds = reduction.kinds
     if not kinds:
-        return f"only load; seen {counted(reduction.sightings[kinds], 'time')} before any fault"
-    times = counted(reduction.sightings.total(), "time")
+        return f"only load; seen at least {counted(reduction.sightings[kinds], 'time')} before any fault"
+    times = "at least " + counted(reduction.sightings.total(), "time")  # a period counts once
     faults = counted(searcher.log.faults, "fault")
     bound = "at most " if len(kinds) > 1 else ""
     text = f"{bound}{', '.join(listed(kinds))} under load; seen {times} in {faults}, so a replay takes {about(usual_s)}"
