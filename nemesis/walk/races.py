@@ -13,7 +13,6 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from functools import partial
 
-from nemesis.injector import Fault
 from nemesis.kinds import CLOCK, DELAY, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
 from nemesis.spec import FaultSpec
 from nemesis.walk import moves
@@ -96,10 +95,11 @@ class Races:
     async def _restart_voters(self, leader: str) -> None:
         """The leader crashes, and so do the others during their election. They return with different votes."""
         self._load.set_rate(QUIET_RATE)  # a candidate with a shorter log gets no vote anyway
-        async with self._during(moves.crash(KILL, (leader,))):
-            await asyncio.sleep(self._draws.uniform(0.25, 0.65) * self._election_s)
-            crash = await self._faults.inject(moves.crash(KILL, self._others(leader)))
-        await self._end(crash)
+        first = await self._faults.inject(moves.crash(KILL, (leader,)))
+        await asyncio.sleep(self._draws.uniform(0.25, 0.65) * self._election_s)
+        async with self._during(moves.crash(KILL, self._others(leader))):
+            await self._faults.heal(first)  # its first request for votes must meet the others, so nothing waits here
+            self._load.recheck([leader])
 
     async def _crash_under_load(self, _leader: str) -> None:
         """All nodes crash after snapshots that were taken amid writes. Whichever leads next has restored one."""
@@ -165,12 +165,8 @@ class Races:
         """Keep a fault for the block. After an error, the nemesis heals it."""
         fault = await self._faults.inject(spec)
         yield
-        await self._end(fault)
-
-    async def _end(self, fault: Fault | None) -> None:
-        """Heal a fault. Reads then wait at its nodes, since a new leader may answer them before it has caught up."""
         await self._faults.heal(fault)
-        if fault is not None:
+        if fault is not None:  # reads wait for the next leader, which may answer them before it has caught up
             self._load.recheck(fault.targets)
             await asyncio.sleep(ARRIVAL_S)
 
