@@ -49,7 +49,8 @@ def test_the_correct_lockd_passes(speed):
 @needs_compose
 @pytest.mark.parametrize("mutant", ["keeps-conflicts", "no-consistency-check", "release-ignores-token"])
 def test_clients_notice_the_damage(mutant):
-    result = simulate(Search(mutant, "fast", seed=1))
+    # A damaged log can also stall its node, and which symptom comes first is chance.
+    result = simulate(Search(mutant, "fast", seed=1, limit_s=1200, until="mutual-exclusion"))
     assert result.found_s is not None
     assert {"mutual-exclusion", "answers", "fencing"} & set(result.claims)
 

@@ -55,6 +55,8 @@ class Search:
     speed: str
     seed: int
     limit_s: float = 600
+    #: As in a replay, bugs that cannot violate this claim do not end the search.
+    until: str | None = None
 
 
 @dataclass(frozen=True)
@@ -120,9 +122,9 @@ class Executor:
 
 
 @functools.cache
-def _scenario() -> Scenario:
+def _scenario(until: str | None) -> Scenario:
     with mock.patch.dict(os.environ, LOCKD_IMAGE="simulated"):
-        return for_test(str(ADAPTER), LockTestSpec(search=SearchSpec()))
+        return for_test(str(ADAPTER), LockTestSpec(search=SearchSpec(until=until)))
 
 
 @contextlib.contextmanager
@@ -149,14 +151,15 @@ def _simulated(search: Search, loop: VirtualLoop) -> Iterator[None]:
 async def _until_confirmed(searcher: Searcher) -> None:
     """Search until the first bug. The searcher would go on to confirm its further symptoms."""
     task = asyncio.create_task(searcher.run())
-    while not (task.done() or searcher.log.confirmed):
+    log, until = searcher.log, searcher.spec.until
+    while not (task.done() or (log.has_confirmed(until) if until else log.confirmed)):
         await asyncio.wait({task}, timeout=1)
     if not task.cancel():
         task.result()
 
 
 def simulate(search: Search) -> Result:
-    subject = subject_of(replace(_scenario(), seed=search.seed))
+    subject = subject_of(replace(_scenario(search.until), seed=search.seed))
     loop = VirtualLoop()
     with tempfile.TemporaryDirectory() as folder, _simulated(search, loop), paused_collector():
         state = LockTestState()
