@@ -132,7 +132,11 @@ class Races:
             await self._watch.any_serves([successor], self._patience_s)
 
     async def _stop(self, leader: str) -> None:
-        await self._faults.last(FaultSpec(STOP, (leader,)))
+        """The leader shuts down amid writes, some of which arrive while it hands over."""
+        self._load.burst(FULL_RATE)
+        await asyncio.sleep(ARRIVAL_S)
+        async with self._during(FaultSpec(STOP, (leader,))):
+            self._load.set_rate(LOW_RATE)
 
     async def _jump_clock(self, leader: str) -> None:
         await self._faults.last(moves.draw(CLOCK, (leader,), self._draws, jump=JUMP_NS), 1)

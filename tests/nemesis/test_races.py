@@ -49,6 +49,12 @@ def test_all_nodes_crash_under_load_and_reads_await_their_next_leader():
     assert cluster.rechecked[-1] == (set(cluster.nodes), True)
 
 
+def test_the_leader_is_stopped_under_load():
+    cluster = raced(["stop"])
+    assert cluster.specs[-1].target == (cluster.leaders[-1],)
+    assert not cluster.struck_in_lull[-1]
+
+
 @pytest.mark.parametrize("terms", [{"shrinks": True}, {"size": 2}])
 def test_a_race_demands_no_service_while_its_faults_last(terms):
     assert not raced(seconds=600, **terms).given_up
