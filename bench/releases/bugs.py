@@ -71,6 +71,7 @@ _NOMAD_NODE_ID = _NOMAD, Release("nomad", "1.11.3", {"SYNC_NODE_ID": "true"})
 _SAFE_SNAPSHOTS = {"SAFE_SNAPSHOTS": "true"}
 _PYSYNCOBJ = Release("pysyncobj", "0.3.14", _SAFE_SNAPSHOTS), Release("pysyncobj", "0.3.17", _SAFE_SNAPSHOTS)
 _ZOOKEEPER = Release("zookeeper", "bookworm"), Release("zookeeper", "trixie")
+_ZOOKEEPER_SNAPSHOT = _ZOOKEEPER[0], Release("zookeeper", "bookworm", {"SYNC_SNAPSHOTS": "true"})
 
 _DIVERGENCE = ("fencing", "agreement")
 _LOST_GRANT = ("mutual-exclusion", "fencing")
@@ -97,4 +98,5 @@ BUGS = {
     "pysyncobj-snapshot": Bug(Release("pysyncobj", "0.3.17"), _PYSYNCOBJ[1], "table_lock:TableLock", _LOST_GRANT),
     "zookeeper-4785": Bug(*_ZOOKEEPER, "recipe_lock:ThreeNodes", _DIVERGENCE),
     "zookeeper-4925": Bug(_ZOOKEEPER[1], _ZOOKEEPER[0], "recipe_lock:RecipeLock", ("mutual-exclusion",)),
+    "zookeeper-snapshot": Bug(*_ZOOKEEPER_SNAPSHOT, "recipe_lock:ThreeNodes", _LOST_GRANT, after=("power-cut",)),
 }

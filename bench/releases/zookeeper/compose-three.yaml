@@ -1,6 +1,7 @@
 x-node: &node
   image: release-zookeeper:${VERSION:-bookworm}
   entrypoint: [sh, /start.sh]
+  environment: {SYNC_SNAPSHOTS: "${SYNC_SNAPSHOTS:-false}"}
   expose: [2181]
 services:
   z1: {<<: *node, command: "1", volumes: ["./start.sh:/start.sh:ro", "./three.cfg:/zoo.cfg:ro", "z1:/data"]}
