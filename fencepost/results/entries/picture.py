@@ -166,7 +166,7 @@ class _Scene:
 
     def _faults(self) -> Iterator[Mark]:
         cluster = self._cluster
-        for fault in cluster.timeline.faults:
+        for fault in (fault for fault in cluster.timeline.faults if fault.id not in cluster.background):
             step = self.numbers.get(fault.start)
             end = self._view.end if fault.healing_s is None else round(fault.healing_s * NANOSECONDS)
             is_active = fault.took_effect and self._overlaps(round(fault.start_s * NANOSECONDS), end)

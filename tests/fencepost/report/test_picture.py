@@ -103,6 +103,15 @@ def test_both_holds_the_fault_and_both_leaders_have_their_lanes_and_only_the_ans
     ]
 
 
+@pytest.mark.parametrize(("delay_ms", "lanes"), [(12, {"n1"}), (900, {"n1", "n2"})])
+def test_a_slight_delay_does_not_shade_the_lanes_beside_another_fault(delay_ms, lanes):
+    script = two_holders()
+    fault = {"fault": "f0", "targets": ["n1", "n2"], "detail": {"delay": [6, delay_ms]}}
+    script.nemesis(200, "delay", action="inject", **fault)
+    script.nemesis(210, "delay", action="injected", **fault)
+    assert {lane for lane, *_ in spans(of_script(script), Kind.FAULT)} == lanes
+
+
 def test_no_call_is_red_for_what_only_the_nodes_show():
     view = HistoryView.of(two_holders().events(), Options())
     finding = checker.Finding("agreement", checker.Verdict.INVALID, "", data={"read_s": 9.111})
