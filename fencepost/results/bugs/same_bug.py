@@ -58,6 +58,8 @@ class Clues:
     #: Whether it showed without a fault, or in free contention.
     faultless: bool = False
     in_contention: bool = False
+    #: Whether only the cases that hit a lock's own servers show it, outside a cluster's cases.
+    on_server: bool = False
 
     #: The call and the requests at fault. `late` is True if the request was delayed, and False if it failed.
     call: str | None = None
@@ -113,9 +115,10 @@ def _shares_a_mark(bug: Known, new: Clues) -> bool:
 
 
 def _needs_its_fault(bug: Known, new: Clues) -> bool:
-    """The bug needs no fault, but this lock of a cluster has been unsafe only after one."""
+    """The bug needs no fault, but this lock has been unsafe only after one of a server."""
     first = bug[0]
-    if not (first.shows_without_fault and new.fault and _is_unsafe_server(new)) or new.shows_without_fault:
+    follows_fault = (new.fault or new.on_server) and not new.shows_without_fault
+    if not (first.shows_without_fault and follows_fault and _is_unsafe_server(new)):
         return False
     if first.mistake in mistakes.OF_DESIGN:  # a fault may only have given it the time to show
         return False
@@ -202,11 +205,11 @@ def _needs_the_same_change(bug: Known, new: Clues) -> bool:
 
 
 def _is_a_consequence(bug: Known, new: Clues) -> bool:
-    """The bug's own runs violate this other claim too, and no request is to blame for that."""
+    """The bug's own runs violate this other claim too, and no request or fault is to blame for that."""
     first = bug[0]
     if new.claim == first.claim or new.late is not None or new.claim not in first.violated:
         return False
-    return first.faultless or not first.runs.isdisjoint(new.runs)
+    return (first.faultless and new.shows_without_fault) or not first.runs.isdisjoint(new.runs)
 
 
 def _has_same_shape(bug: Known, new: Clues) -> bool:

@@ -45,3 +45,11 @@ def test_a_lock_that_is_safe_without_its_fault_has_another_bug():
 def test_a_stale_token_under_another_class_of_fault_is_another_bug(weakness, entry):
     bug = [after("stop", "an outage"), after("stop", "an outage", "fencing")]
     assert within_a_test([bug], after("kill", weakness, "fencing")) == entry
+
+
+@pytest.mark.parametrize("claim", ["answers", "mutual-exclusion"])
+def test_what_needs_a_restart_of_a_single_server_is_another_bug(claim):
+    bug = [replace(RENEWAL, violated=frozenset(["answers", "mutual-exclusion"]))]
+    restarted = Clues(claim, "server-restart", runs=frozenset("b"), on_server=True, kind="overlap")
+    assert within_a_test([bug], restarted) is None
+    assert within_a_test([bug], replace(restarted, faultless=True)) == 0

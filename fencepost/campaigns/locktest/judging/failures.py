@@ -15,6 +15,7 @@ from checker import Finding
 from checker.error_reasons import Reason
 from checker.run_warnings import message_kind
 from cluster.wire.fallback_decoder import UNLABELLED
+from fencepost.campaigns.locktest.cases import server_cases
 from fencepost.campaigns.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.campaigns.locktest.cases.case_scenario import Cause
 from fencepost.campaigns.locktest.cases.contention_cases import CONTENTION
@@ -257,6 +258,7 @@ def _with_run_clues(clues: Clues, runs: Sequence[Run], blame: Blame) -> Clues:
     return dataclasses.replace(
         clues,
         runs=frozenset(runs),
+        on_server=all(run.attempt.case.row in server_cases.ROWS for run in runs),
         violated=frozenset(claim for run in runs for claim in run.attempt.violated),
         call=None if blame.call is None else blame.call.f,
         kind=slow or blame.finding.data.get("kind", ""),
