@@ -14,6 +14,8 @@ A release is exempt only if a fault disturbed the call itself, and not if that f
 library that retries must recognise that its first attempt succeeded. No answer is judged after another release that may
 have worked. Releasing a session lock may succeed although the session is over; the claim `told` covers that case.
 
+An election's only answer is its callback, since resigning has no result. A leader whose own work raises may step down.
+
 Under the promise `answers: definite`, no answer is mere caution. A fault then exempts one only if it can have ended the
 grant, as for mutual exclusion. An acquire must also not be refused a key that no other call has asked for, as happens
 when a retry meets its own grant. Without the promise, the exempt answers that contradict a grant are only counted.
@@ -36,7 +38,7 @@ from checker.faults.traits import Effect, kinds_with
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Hold
-from checker.operations import LOST, confirms_hold
+from checker.operations import LOST, confirms_hold, was_leading
 from checker.promises import Promises
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -63,6 +65,8 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
             calls = holders.calls(grant)
             answer = _first_answer(calls)
             if answer is None or answer.completion is None:
+                continue
+            if was_leading(answer) or grant.value.get("raises"):
                 continue
             if session and answer.f == "release" and answer.outcome == "ok":
                 judged += terms.ends(grant) > (answer.invoke.time, answer.index)

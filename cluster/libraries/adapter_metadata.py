@@ -38,6 +38,8 @@ _FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)
 SAFE_FOR = ("threads", "fork", "nesting", "cancellation", "handover")
 #: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
 _WITHOUT_CALL = ("answers", "timely", SECOND_RELEASE)
+#: An election has one answer, its callback, which shows that a leader was deposed without cause.
+_NOT_OF_ELECTIONS = ("timely", SECOND_RELEASE)
 OPTIONAL_CLAIMS = (*_WITHOUT_CALL, "errors")
 
 
@@ -182,7 +184,7 @@ def _described(source: Module, lineage: Lineage | None, name: str, root: Path, m
         ({"lease": "renewed"} if form == "election" else {}) | _promises(said.get("promises", {}), file),
         can,
         makes_locks,
-        tuple(dict.fromkeys([*(_WITHOUT_CALL if form == "election" else ()), *unpromised])),
+        tuple(dict.fromkeys([*(_NOT_OF_ELECTIONS if form == "election" else ()), *unpromised])),
         may_have_more=not whole,
         python=_python(said.get("python"), file),
         form=form,

@@ -87,6 +87,8 @@ LOCKS = {
     "retried-watchdog": f"{SUBTLE}/retried_renewal.py:Watchdog -k hold.*.hold-late",
     "Overwrites": f"{SUBTLE}/retried_renewal.py:Overwrites -k renew.SET.hold-late -k renew.SET.hold-request",
     "WatchdogOverwrites": f"{SUBTLE}/retried_renewal.py:WatchdogOverwrites -k hold.SET.hold-late -k hold.SET.hold-req",
+    "retried-election": f"{SUBTLE}/retried_renewal.py:Election -k hold.*.hold-late -k callback -k holder-paused",
+    "ElectionOverwrites": f"{SUBTLE}/retried_renewal.py:ElectionOverwrites -k hold.SET.hold-late",
     "lock-delay": f"{SUBTLE}/lock_delay.py:Correct -k at-expiry",
     "FreesNextHolder": f"{SUBTLE}/lock_delay.py:FreesNextHolder -k at-expiry.release",
     "RenewalKeepsDelay": f"{SUBTLE}/lock_delay.py:RenewalKeepsDelay -k at-expiry.renew",

@@ -4,7 +4,7 @@ A lost message or an error reply tests error handling and retries. A delayed mes
 held until the lock has changed hands. A kill tests what a half-finished call leaves behind.
 
 A renewal is delayed twice: early in its lease, and just before the end, when no retry can save the lock. A holder that
-renews in the background is paused until then.
+renews in the background is paused until then, and again while its request is delayed.
 
 The requests of a file lock are its file operations. Each can fail or be delayed, and its client is killed or paused
 after each change, once as if on another host. Only a thorough test delays reads.
@@ -57,7 +57,7 @@ TIMEOUT_S, THOROUGH_TIMEOUT_S = 6.0, 65.0
 MISSED_WAKEUP_S = 1.5
 #: A fault cannot choose a paused client, so it gets this head start on the pause.
 ARMING_S = 0.1
-FAULT, SECOND = "fault", "second"
+FAULT, SECOND, ASLEEP = "fault", "second", "asleep"
 GUARDED = Waiver(
     frozenset([availability.CLAIM]), "a client that is stopped between two file operations", usual=True, lasting=False
 )
@@ -129,6 +129,16 @@ def _paused(script: Script, situation: Situation) -> None:
     _overtaken(script, situation, ("pause",))
 
 
+def _overtaken_late(script: Script, situation: Situation) -> None:
+    if situation.do is not None:
+        _overtaken(script, situation)
+        return
+    # A quick retry, or a lease that ends later than was asked for, would still save the lock.
+    script.join(ASLEEP + HEALED)
+    script.fault("pause", CLIENT_PAUSE)
+    _overtaken(script, situation, (FAULT, "pause"))
+
+
 def _killed(script: Script, _situation: Situation) -> None:
     script.fault("kill", CLIENT_KILL, for_s=0.5)
     script.heal(FAULT)
@@ -172,7 +182,7 @@ class RequestFault:
             return request.changed and request.file_call in STORES
         if request.file_call is None:
             return request.answered or not self.on_reply
-        if (self.kind, self.course) == (HOLD_REQUEST, _overtaken):
+        if self.kind == HOLD_REQUEST and self.delays:
             return subject.thorough or request.file_call not in READS
         # A pause differs from a delay of the next operation only in that it stops the renewals too.
         pauses = self.course is _paused and (subject.thorough or subject.promises.lease == "renewed")
@@ -207,7 +217,7 @@ KILL_ELSEWHERE = RequestFault(
 )
 ERROR_PAGE = RequestFault("error-page", REJECTED, "{} is answered with a gateway's HTML page", ERROR_REPLY, _lost)
 HOLD_LATE = RequestFault(
-    "hold-late", "request delayed", "{} is sent just before the lease ends, and delayed", HOLD_REQUEST, _overtaken
+    "hold-late", "request delayed", "{} is sent just before the lease ends, and delayed", HOLD_REQUEST, _overtaken_late
 )
 THOROUGH_FAULTS = (
     RequestFault("request-timeout", "request stalled", "{} stalls", HOLD_REQUEST, _lost),
@@ -254,7 +264,7 @@ def _put_off_renewal(script: Script, situation: Situation) -> None:
         return
     granted = script.last
     script.sleep(ARMING_S)
-    script.fault("asleep", CLIENT_PAUSE, for_s=late_s - ARMING_S)
+    script.fault(ASLEEP, CLIENT_PAUSE, for_s=late_s - ARMING_S)
     script.last = granted
 
 

@@ -35,6 +35,7 @@ BUGS = {
     "round2-lock03": {EXCLUSION},
     "round2-lock05": {"permits"},
     "round2-lock12": {"timely"},
+    "ElectionOverwrites": {"answers"},
     "round2-lock13": {EXCLUSION},
 }
 #: By recording: a part of the names of the cases that must hold.
@@ -47,6 +48,7 @@ CORRECT = {
     "Lease": "-KEY",
     "Atomic": "er-lease",
     "retried-renewal": "hold-late",
+    "retried-election": "callback-raises",
     "lock-delay": "at-expiry",
     "permit-delay": "at-expiry",
     "session-delay": "at-expiry.release",  # a paused holder that keeps its grant rightly overlaps the next

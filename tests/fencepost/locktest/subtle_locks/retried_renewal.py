@@ -72,3 +72,40 @@ class Watchdog:
 
 class WatchdogOverwrites(Watchdog):
     library = Overwrites
+
+
+class Campaign:
+    """Its leases are longer than was asked for, so a retry can save even a late renewal."""
+
+    server = "redis"
+    packages = ["redis==6.4.0"]
+    promises = {"expiry_factor": 1.5}
+    library = Atomic
+
+    def __init__(self, server):
+        self.locks = self.library(server)
+        self.resigned = {}
+
+    def campaign(self, key, lease_s, started, stopped):
+        resigned = self.resigned[key] = threading.Event()
+        while (lock := self.locks.acquire(key, 1.5 * lease_s, 0)) is None:
+            if resigned.wait(0.1):
+                return
+        try:
+            started()
+            while not resigned.wait(lease_s / 3) and self.locks.renew(lock):
+                pass
+        finally:
+            stopped()
+            self.locks.release(lock)
+
+
+class Election(Campaign):
+    def resign(self, key):
+        self.resigned[key].set()
+
+
+class ElectionOverwrites(Campaign):
+    """It cannot resign, so only the next leader's callback shows the damage."""
+
+    library = Overwrites
