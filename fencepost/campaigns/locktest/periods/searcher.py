@@ -157,6 +157,8 @@ class Searcher:
         staying = [one for one in self.clusters if not one.is_ending]
         if len(staying) > 1 and self._executor.load.has_too_many(len(staying)):
             return True
+        if self._spare_s() < 2 * self.boot_s + SHORTEST_S:  # ending it and starting another would take the rest
+            return False
         is_missing = not any(one.is_equipped in (None, self._chooser.due[0].is_equipped) for one in staying)
         return is_missing and cluster is staying[-1]
 

@@ -11,6 +11,7 @@ from cluster.errors import PlaceError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest import seeded_runs
 from fencepost.campaigns.locktest.periods import search_log
+from fencepost.campaigns.locktest.periods.searcher import Searcher
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import read
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
@@ -59,6 +60,13 @@ def test_the_first_cluster_has_faulty_disks_and_then_takes_turns_with_a_plain_on
     _, names = search(lambda number, kinds: had[number].update(kinds), periods=6)
     equipped = {names[number].split(".")[1] for number, kinds in had.items() if "power-cut" in kinds}
     assert equipped == {"1", "3"}
+
+
+def test_the_last_seconds_are_not_spent_on_a_change_of_clusters(monkeypatch):
+    monkeypatch.setattr(Searcher, "boot_s", 15)
+    monkeypatch.setattr(Searcher, "_spare_s", lambda _: 25)
+    result, names = search(periods=6)
+    assert (result.search.clusters, len(names) > 6) == (1, True)
 
 
 def test_clusters_end_until_the_machine_carries_the_others():
