@@ -7,6 +7,8 @@ from typing import Protocol
 
 #: The calls a second while a node must miss next to nothing, while nodes return, and at most.
 QUIET_RATE, LOW_RATE, FULL_RATE = 0.5, 12, 5000
+#: The grants after which an absent node may need a snapshot.
+MANY_GRANTS = 130
 
 
 class Load(Protocol):

@@ -13,11 +13,12 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from functools import partial
 
-from nemesis.kinds import CLOCK, DELAY, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
+from nemesis.kinds import CLOCK, DELAY, DISK_SLOW, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
+from nemesis.partition_shapes import minority
 from nemesis.spec import FaultSpec
 from nemesis.walk import moves
 from nemesis.walk.injections import Injections, now_s
-from nemesis.walk.load import FULL_RATE, LOW_RATE, QUIET_RATE, Floods, Load
+from nemesis.walk.load import FULL_RATE, LOW_RATE, MANY_GRANTS, QUIET_RATE, Floods, Load
 from nemesis.walk.service_waits import Terrain
 from nemesis.walk.service_watch import ServiceWatch
 
@@ -67,6 +68,7 @@ class Races:
             self._lose_new_leader: {PARTITION, KILL},
             self._crash_writing_followers: {DISK_STALL, POWER_CUT, KILL},
             self._crash_under_load: {KILL},
+            self._promote_straggler: {PARTITION, KILL},
             self._delay_votes: {DELAY},
             self._deliver_late: {STALL},
             self._stop: {STOP},
@@ -107,6 +109,26 @@ class Races:
         await asyncio.sleep(LOADED_S)
         async with self._during(moves.crash(KILL, tuple(self._terrain.nodes))):
             self._load.set_rate(QUIET_RATE)
+
+    async def _promote_straggler(self, leader: str) -> None:
+        """A follower catches up by a snapshot. It then leads, because its rivals have missed a later write."""
+        straggler = self._draws.choice(self._others(leader))
+        await self._faults.end_lasting(DISK_SLOW, DELAY)  # the writes would take several times as long
+        async with self._during(self._cut(straggler)):
+            self._load.burst(FULL_RATE)
+            await asyncio.gather(self._watch.await_grants(2 * MANY_GRANTS, 2 * LOADED_S), asyncio.sleep(LOADED_S))
+            self._load.set_rate(LOW_RATE)
+        await self._watch.all_serve((), self._patience_s)
+        leader = self._watch.leader or leader  # its return may have caused an election
+        if leader == straggler:
+            return
+        followers = tuple(node for node in self._others(leader) if node != straggler)
+        rivals = followers[: minority(len(self._terrain.nodes))]
+        absence = await self._faults.inject(moves.crash(KILL, rivals))
+        await self._watch.any_serves(rivals, self._patience_s)
+        async with self._during(moves.crash(KILL, (leader,))):
+            await self._faults.heal(absence)
+            await self._successor(leader)
 
     async def _lose_new_leader(self, leader: str) -> None:
         """The next leader is cut off after its first grant, and its voters restart.

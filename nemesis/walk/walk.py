@@ -36,7 +36,7 @@ from nemesis.spec import FaultSpec
 from nemesis.walk import moves, situations
 from nemesis.walk.decks import BRIDGE, DECKS, ISOLATED, PROMPT_CUTS, Aim, dealt
 from nemesis.walk.injections import Injections, now_s
-from nemesis.walk.load import FULL_RATE, LOW_RATE, QUIET_RATE, Floods, Load, NoFloods
+from nemesis.walk.load import FULL_RATE, LOW_RATE, MANY_GRANTS, QUIET_RATE, Floods, Load, NoFloods
 from nemesis.walk.moves import MOVES, Part
 from nemesis.walk.races import Race, Races
 from nemesis.walk.service_waits import ServiceWaits, Terrain
@@ -47,8 +47,6 @@ from nemesis.walk.situations import LEAVES, InFlight, Leases, Misses, Situation
 PAUSE_S = 0.3
 #: How long a fault lasts under which a correct cluster need not serve.
 BRIEF_S = 4.0
-#: The grants after which an absent node may need a snapshot.
-MANY_GRANTS = 130
 #: The size of a flood, which comes on top of the writes of the node's own clients.
 FLOOD_CALLS = {InFlight.FEW: 16, InFlight.MANY: 120}
 #: The time in which a node accepts a flood, and that in which the probe shows a new leader.

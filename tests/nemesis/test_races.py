@@ -49,6 +49,15 @@ def test_all_nodes_crash_under_load_and_reads_await_their_next_leader():
     assert cluster.rechecked[-1] == (set(cluster.nodes), True)
 
 
+def test_a_follower_that_was_cut_off_stays_up_while_its_rival_and_then_its_leader_crash():
+    cluster = raced(["kill", "partition"])
+    cuts = (at for at, spec in enumerate(cluster.specs) if spec.fault == "partition")
+    at = next(at for at in cuts if cluster.leaders[at] not in cluster.specs[at].target)
+    leader, absent = cluster.strikes[at + 2]
+    assert leader == {cluster.leaders[at + 2]}
+    assert set(cluster.nodes) - leader - absent == set(cluster.specs[at].target)
+
+
 def test_the_leader_is_stopped_under_load():
     cluster = raced(["stop"])
     assert cluster.specs[-1].target == (cluster.leaders[-1],)

@@ -62,9 +62,9 @@ CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
 #: Ends once each of the `races` has run.
 RACES = Mode(
     kinds.RACES,
-    75,
+    85,
     (kinds.KILL, kinds.PARTITION, kinds.STOP, kinds.CLOCK, kinds.STALL, *_UNSYNCED, *SLIGHT),
-    failovers=30,
+    failovers=34,
 )
 EPOCHS = Mode(
     kinds.MIXED, 50, (*_SLOW_OUTAGES, *_UNSYNCED), (kinds.CLOCK, kinds.COMMAND, kinds.TRANSFER), count=2, failovers=16
