@@ -18,7 +18,7 @@ from functools import partial
 from cluster.address import Address
 from cluster.places.fault_values import Link, LinkCounts, Shaping
 from cluster.places.proxies.shaping import PLAIN
-from cluster.places.proxies.streams import Gate, ProxyListener
+from cluster.places.proxies.streams import REDIALS, Gate, ProxyListener
 
 
 class Links:
@@ -51,6 +51,7 @@ class Links:
                 self._gates[link],
                 self._gates[link.reverse],
                 None if sockets is None else partial(sockets, link.source),
+                redials=REDIALS,
             )
             for link in pairs
         }

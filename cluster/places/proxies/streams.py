@@ -15,7 +15,9 @@ Rules.
    connection stays open in the other direction.
 4. A connection opened while link i->j is cut is accepted by the kernel, but j sees it only when the link heals. If i
    has disconnected by then, j never sees it, as after a dropped SYN.
-5. If j is not listening, the connection is reset. That is how "connection refused" appears through a proxy.
+5. If j is not listening, the connection is reset. That is how "connection refused" appears through a proxy. Between
+   nodes, the proxy first redials for a moment, since i can no longer do so: a ZooKeeper follower retries a refused
+   connection to its new leader, but gives up the election after a reset.
 
 Difference from DROP: a stream in the opposite direction of a one-way cut keeps flowing, where DROP would stall it for
 lack of acknowledgements. This is deliberate, because "A hears B, but B does not hear A" is the state that breaks
@@ -63,6 +65,9 @@ WAITING_CONNECTIONS_MAX = 64
 
 #: A loopback connect completes immediately, unless the target's backlog is full because it is paused.
 DIAL_TIMEOUT_S = 5.0
+
+#: How often, and how far apart, a link between nodes repeats a refused connection.
+REDIALS, REDIAL_S = 6, 0.05
 
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 
@@ -447,8 +452,10 @@ class ProxyListener:
         back: Gate,
         make: Callable[[], Awaitable[socket.socket]] | None = None,
         observe: Callable[[Connection], Observer] | None = None,
+        redials: int = 0,
     ) -> None:
         self.target = target
+        self._redials = redials
         #: Whether the packet filter redirects connections here, to be forwarded to their original port.
         self.transparent = False
         #: Whether its connections use TLS, and the gates and the observer get their content.
@@ -476,6 +483,13 @@ class ProxyListener:
 
     async def dial(self, port: int | None = None) -> socket.socket:
         """Connect to the target, on `port` if given. Raises OSError."""
+        for _ in range(self._redials):
+            with contextlib.suppress(ConnectionRefusedError):
+                return await self._connect(port)
+            await asyncio.sleep(REDIAL_S)
+        return await self._connect(port)
+
+    async def _connect(self, port: int | None) -> socket.socket:
         sock = await self._socket()
         try:
             sock.setblocking(False)

@@ -242,6 +242,18 @@ async def test_an_end_that_comes_to_who_is_gone_already_harms_nothing(pair: Pair
     assert problems == []
 
 
+async def test_a_node_that_listens_a_moment_too_late_gets_the_connection(pair: Pair) -> None:
+    port = pair.server.sockets[0].getsockname()[1]
+    pair.server.close()
+    await pair.server.wait_closed()
+    a_in, a_out = await pair.dial()
+    a_out.write(b"early")
+    assert await silent(a_in)
+    pair.server = await asyncio.start_server(pair._accept, LOOPBACK, port)
+    b_in, _ = await asyncio.wait_for(pair.arrived.get(), PATIENCE_S)
+    assert await b_in.readexactly(5) == b"early"
+
+
 async def test_a_dead_target_resets_the_caller_and_is_reachable_again_later(pair: Pair) -> None:
     port = pair.server.sockets[0].getsockname()[1]
     pair.server.close()
