@@ -16,7 +16,7 @@ Rules.
 4. A connection opened while link i->j is cut is accepted by the kernel, but j sees it only when the link heals. If i
    has disconnected by then, j never sees it, as after a dropped SYN.
 5. If j is not listening, the connection is reset. That is how "connection refused" appears through a proxy. Between
-   nodes, the proxy first redials for a moment, since i can no longer do so: a ZooKeeper follower retries a refused
+   nodes, the proxy first redials for a moment, since i never sees a refusal: a ZooKeeper follower retries a refused
    connection to its new leader, but gives up the election after a reset.
 
 Difference from DROP: a stream in the opposite direction of a one-way cut keeps flowing, where DROP would stall it for
