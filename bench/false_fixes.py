@@ -20,7 +20,7 @@ from pathlib import Path
 from fencepost.campaigns.replays.decision import RUNS_MAX
 from fencepost.findings import replay_record
 from fencepost.findings.replay_record import Tally
-from fencepost.results.evidence import SAMPLE, Evidence, Risk
+from fencepost.results.evidence import SAMPLE, ReplayCounts, Risk
 from tests.fencepost.suites.team import QUEUE, UNFAIR, Runs, Team
 
 NIGHTS, RATES = 30, (0.1, 0.3, 0.7, 1.0)
@@ -38,7 +38,7 @@ def nights_to_fix(night: Night, rate: float) -> int | None:
 def of_coins(rate: float, seed: int, runs_max: int = RUNS_MAX) -> Night:
     """Return the nights of a team that has found the bug, and has time for `runs_max` runs of its replay."""
     draws = random.Random(seed)
-    start = Evidence(1 + sum(draws.random() < rate for _ in range(SAMPLE - 1)), SAMPLE)
+    start = ReplayCounts(1 + sum(draws.random() < rate for _ in range(SAMPLE - 1)), SAMPLE)
     record: list[Tally] = []
 
     def night(rate: float) -> bool:

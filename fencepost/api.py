@@ -24,7 +24,7 @@ from fencepost.basics.command_hints import CALLED, NAME
 from fencepost.basics.exits import Exit, UserError
 from fencepost.basics.import_isolation import own_packages
 from fencepost.basics.run_folder import RunFolder
-from fencepost.campaigns.locktest.results import summary as test_summary
+from fencepost.campaigns.locktest.pages import summary as test_summary
 from fencepost.output import terminal
 from fencepost.output.summary import Summary
 from fencepost.results import of_run
@@ -32,7 +32,7 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries import bug_entry, explanation
 from fencepost.results.lock_test import read_test
 from fencepost.results.stored_results import results_of
-from fencepost.runs.results import bug_report
+from fencepost.runs.analysis import bug_report
 
 
 @dataclass(frozen=True, slots=True)

@@ -102,21 +102,23 @@ class ControlledClock:
         self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         os.pwrite(self._file, self.setting.pack(), 0)
 
-    def says(self) -> int:
+    def read(self) -> int:
         """Return the current reading in ns, ignoring the freeze that follows a backward step."""
         return self.setting.at(self._real())
 
-    def turn(self, step_ns: int, rate: float) -> None:
+    def shift(self, step_ns: int, rate: float) -> None:
         """Shift the clock by `step_ns` and run it at `rate` from now on."""
         now = self._real()
         reading = self.setting.at(now)
         self._high_ns = max(self._high_ns, reading)
         self._set(ClockState(now, reading + step_ns, rate))
 
-    def right(self) -> None:
+    def restore(self) -> None:
         """Restore the normal rate, and end the freeze that follows a backward step."""
         now = self._real()
         self._set(ClockState(now, max(self._high_ns, self.setting.at(now)), 1.0))
+
+    says, turn, right = read, shift, restore  # their released names
 
     def _set(self, setting: ClockState) -> None:
         self.setting = setting

@@ -45,8 +45,7 @@ _MOVES = {
     ("fencepost", "fencepost.gates"): ("audit", "ci", "findings_page", "histories", "suites", "web"),
     ("fencepost", "fencepost.commands"): ("maintenance",),
     ("fencepost.runs", "fencepost.runs.provenance"): ("source_files", "tested_code", "versions"),
-    ("fencepost.runs", "fencepost.runs.results"): (
-        "analysis",
+    ("fencepost.runs", "fencepost.runs.analysis"): (
         "bug_report",
         "node_evidence",
         "outcome",
@@ -70,7 +69,7 @@ _MOVES = {
         "server_cases",
         "standard_cases",
     ),
-    ("fencepost.campaigns.locktest", "fencepost.campaigns.locktest.results"): ("html_report",),
+    ("fencepost.campaigns.locktest", "fencepost.campaigns.locktest.pages"): ("html_report",),
     ("fencepost.campaigns.locktest", "fencepost.results.diagnosis"): (
         "blame",
         "mistakes",
@@ -150,7 +149,7 @@ _MOVES = {
         "violations",
     ),
     ("fencepost.campaigns.libraries", "fencepost.results.bugs"): ("checked_calls",),
-    ("fencepost.campaigns.locktest.results", "fencepost.results"): ("coverage", "search_figures"),
+    ("fencepost.campaigns.locktest.pages", "fencepost.results"): ("coverage", "search_figures"),
     ("fencepost.campaigns.fuzzing", "fencepost.gates.suites"): ("per_seed",),
     ("fencepost.output.report", "fencepost.results.entries"): (
         "bug_entry",
@@ -170,8 +169,10 @@ _MOVES = {
     ),
 }
 _RENAMED = {
+    "fencepost.runs.results": "fencepost.runs.analysis",
+    "fencepost.campaigns.locktest.results": "fencepost.campaigns.locktest.pages",
     "fencepost.campaigns.locktest.result": "fencepost.results.lock_test",
-    "fencepost.campaigns.locktest.results.result": "fencepost.results.lock_test",
+    "fencepost.campaigns.locktest.pages.result": "fencepost.results.lock_test",
     "fencepost.campaigns.locktest.merged_outcome": "fencepost.results.of_test",
     "fencepost.search.library_fuzz": "fencepost.gates.suites.per_seed",
     "fencepost.campaigns.fuzzing.per_seed": "fencepost.gates.suites.per_seed",

@@ -19,7 +19,7 @@ from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.campaigns.locktest.sequences.added_faults import JOINT
 from fencepost.results.evidence import ruled_out
 from fencepost.results.lock_test import LockTestResult, State
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import LEASE_MS, LEASES_MS, LockTestSpec
 from nemesis.kinds import MESSAGE_FAULTS

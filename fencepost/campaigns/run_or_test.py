@@ -19,10 +19,10 @@ from fencepost.campaigns.replays.decision import TIME_UP
 from fencepost.campaigns.replays.terminal import Display
 from fencepost.campaigns.replays.workers import Workers
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.results.evidence import Evidence, Risk
+from fencepost.results.evidence import ReplayCounts, Risk
 from fencepost.results.gap import Gap, Kind
 from fencepost.runs import runner
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import BUDGET_NS_MIN
 from fencepost.scenario.reproduces import Reproduces
@@ -63,7 +63,7 @@ def replay(
     until: float = math.inf,
     display: Display | None = None,
     once: bool = False,
-    evidence: Evidence | None = None,
+    evidence: ReplayCounts | None = None,
     risk: Risk = Risk.ONCE,
     workers: Workers | None = None,
     deadline: float = math.inf,

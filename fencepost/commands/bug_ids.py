@@ -12,14 +12,14 @@ from typing import NamedTuple
 from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
-from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.findings import damage, storage
 from fencepost.results import lock_test
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.lock_test import read_test
-from fencepost.runs.results import stored_bugs
-from fencepost.runs.store.last_suite import SuiteRun
+from fencepost.runs.analysis import stored_bugs
+from fencepost.runs.store.last_suite import LastSuite
 
 
 def is_id(argument: Path) -> bool:
@@ -48,7 +48,7 @@ def find(bug_id: str, store: Path) -> Found:
     raise UserError(f"{bug_id}: no run, test or suite in {store} found this bug; --store names the directory of runs")
 
 
-def of_suite(suite: SuiteRun) -> list[Found]:
+def of_suite(suite: LastSuite) -> list[Found]:
     """Return those bugs of a suite run that are still stored, the worst first."""
     found = []
     for folder in suite.bugs:

@@ -14,7 +14,7 @@ from fencepost.campaigns.locktest import runner, seeded_runs
 from fencepost.campaigns.locktest.running import activity
 from fencepost.commands.simulation_options import connected
 from fencepost.results.lock_test import LockTestResult
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import BUDGET_NS_MIN, SearchSpec
 

@@ -31,7 +31,7 @@ from fencepost.results.entries import explanation as story
 from fencepost.results.lock_test import read_test
 from fencepost.results.of_test import result_of
 from fencepost.results.stored_results import read_content, read_results, results_of
-from fencepost.runs.results import bug_report
+from fencepost.runs.analysis import bug_report
 from fencepost.runs.store import last_suite
 
 app = typer.Typer()
@@ -144,7 +144,7 @@ def _exempted_in_cases(test: lock_test.LockTestResult, folder: Path, claim: str 
                 yield from (indented(f"In {folder / case}:"), *lines)
 
 
-def _bug_of_suite(suite: last_suite.SuiteRun, claim: str | None, number: int, as_json: bool) -> bug_ids.Found:
+def _bug_of_suite(suite: last_suite.LastSuite, claim: str | None, number: int, as_json: bool) -> bug_ids.Found:
     """Return the `number`-th bug of a suite run, as `_failure` does for a test."""
     bugs = [bug for bug in bug_ids.of_suite(suite) if claim in (None, bug.entry.claim)]
     if not bugs and suite.bugs and claim is None:

@@ -31,10 +31,10 @@ from fencepost.commands.app import (
 )
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs import runner
+from fencepost.runs.analysis import tables
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.stored_run import RunState, StoredRun
 from fencepost.runs.provenance import tested_code
-from fencepost.runs.results import tables
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.runs.store import index
 from fencepost.scenario import Scenario, release_artefacts
 

@@ -16,7 +16,7 @@ from fencepost.campaigns.shrinking.shrink import NothingToShrinkError, no_violat
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.lock_test import read_test
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.store import layout
 from fencepost.scenario import Scenario
 

@@ -16,7 +16,7 @@ from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.campaigns.locktest import runner
 from fencepost.campaigns.locktest.clusters import upgrades
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
-from fencepost.campaigns.locktest.results import html_report, summary
+from fencepost.campaigns.locktest.pages import html_report, summary
 from fencepost.commands import fail_on
 from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import (

@@ -19,7 +19,7 @@ from packaging.version import InvalidVersion, Version
 from checker.claims import asserted
 from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.same_bug import gravity
 from fencepost.results.bugs.signature import Signature
@@ -75,13 +75,13 @@ def load(path: Path) -> Mapping[str, Accepted]:
     return {one.signature: one for one in found}
 
 
-def of(findings: Iterable[Finding], accepted: Mapping[str, Accepted], today: date) -> set[str]:
+def of(findings: Iterable[TrackedBug], accepted: Mapping[str, Accepted], today: date) -> set[str]:
     """Return the IDs of the findings that their latest suite run saw, and only under bug IDs that are accepted."""
     valid = in_force(findings := list(findings), accepted, today)
     return {finding.id for finding in findings if all((finding.id, name) in valid for name in finding.latest_ids)}
 
 
-def in_force(findings: Sequence[Finding], accepted: Mapping[str, Accepted], today: date) -> set[tuple[str, str]]:
+def in_force(findings: Sequence[TrackedBug], accepted: Mapping[str, Accepted], today: date) -> set[tuple[str, str]]:
     """Return the finding's ID and the bug ID of each unexpired acceptance that applies to the latest suite run."""
     entries = matched(findings, accepted)
     valid = set()
@@ -102,7 +102,7 @@ def covers(accepted_claim: str, claim: str) -> bool:
     return gravity(claim) < gravity(accepted_claim)
 
 
-def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> dict[str, Accepted]:
+def matched(findings: Sequence[TrackedBug], accepted: Mapping[str, Accepted]) -> dict[str, Accepted]:
     """Return the acceptance that applies to each of the findings' bug IDs.
 
     An ID of an earlier release applies to the stored finding with that ID. If there is none, as in a fresh store, it
@@ -118,7 +118,7 @@ def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> di
     return entries
 
 
-def _taken(finding: Finding, findings: Sequence[Finding]) -> set[str]:
+def _taken(finding: TrackedBug, findings: Sequence[TrackedBug]) -> set[str]:
     """Return the former IDs of the expectations that failed before this one did. All expectations shared those."""
     if finding.signature.claim != asserted.CLAIM:
         return set()
@@ -128,7 +128,7 @@ def _taken(finding: Finding, findings: Sequence[Finding]) -> set[str]:
 
 
 def _accepting_ids(
-    finding: Finding, stored: set[str], accepted: Mapping[str, Accepted]
+    finding: TrackedBug, stored: set[str], accepted: Mapping[str, Accepted]
 ) -> Iterator[tuple[str, list[str]]]:
     """Yield each of a finding's bug IDs with the IDs that accept it, the most exact first."""
     former = [*finding.former_ids, replace(finding.signature, library="").id]

@@ -15,7 +15,7 @@ from fencepost.basics.atomic_files import write_text
 from fencepost.basics.command_hints import NAME
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import history_excerpt
-from fencepost.findings.finding import Finding, Size
+from fencepost.findings.finding import Size, TrackedBug
 from fencepost.output.report import RunInfo, picture_svg
 from fencepost.results.bugs import own_steps
 from fencepost.results.bugs.bug import Bug
@@ -23,7 +23,7 @@ from fencepost.results.bugs.same_bug import gravity, has_other_diagnosis
 from fencepost.results.entries import bug_entry, descriptions, explanation, node_logs
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.stored_results import finding_of, read_content
-from fencepost.runs.results import analysis, bug_report, source_line_rerun
+from fencepost.runs.analysis import analysis, bug_report, source_line_rerun
 from fencepost.scenario import schema
 from fencepost.scenario.reader import read_if_intact
 from fencepost.scenario.writer import dump_repro
@@ -67,7 +67,7 @@ class Example:
         faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
         self._size = Size(nodes, faults, len(self._told.cited))
 
-    def beats(self, finding: Finding, stored: RunFolder, *, current: bool) -> bool:
+    def beats(self, finding: TrackedBug, stored: RunFolder, *, current: bool) -> bool:
         """Return whether this is better than the finding's example, which is `current` if this suite run gave it."""
         worth = _worth(self._entry, self._run, repeatable=self._repeatable)
         other = _worth(finding.entry or finding.shown, stored, repeatable=finding.repeatable)
@@ -82,7 +82,7 @@ class Example:
         # An explanation that names a cause cites one more operation, but is worth more than a shorter one.
         return (not self._told.has_cause, self._size.weight) < (not finding.has_cause, finding.smallest.weight)
 
-    def describing(self, finding: Finding) -> Finding:
+    def describing(self, finding: TrackedBug) -> TrackedBug:
         """Return the finding with this as its example."""
         return replace(
             finding,

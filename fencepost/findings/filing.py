@@ -26,7 +26,7 @@ from dataclasses import replace
 
 from checker.claims import asserted
 from fencepost.findings import passed_stories
-from fencepost.findings.finding import Finding, FurtherId, Size
+from fencepost.findings.finding import FurtherId, Size, TrackedBug
 from fencepost.findings.sightings import Sighting
 from fencepost.results.bugs import bug_marks, expectations, former_ids, same_bug
 from fencepost.results.bugs.bug import Bug
@@ -43,7 +43,7 @@ class Filing:
     `passed` has the IDs of the findings whose replays have passed on changed code.
     """
 
-    def __init__(self, stored: Mapping[str, Finding], passed: Collection[str] = ()) -> None:
+    def __init__(self, stored: Mapping[str, TrackedBug], passed: Collection[str] = ()) -> None:
         self._passed = passed
         self._fixed: set[str] = set()
         self._stored = {name: finding for name, finding in stored.items() if finding.nights}
@@ -67,18 +67,18 @@ class Filing:
             sighting, violation = seen[number]
             finding = self._find(sighting, violation)
             if finding is None and not violation.repeat:
-                finding = Finding(self._distinct(violation).signature, "", (), (), Size(0, 0, 0))
+                finding = TrackedBug(self._distinct(violation).signature, "", (), (), Size(0, 0, 0))
             if finding is not None:
                 names[number], self.as_filed[number] = self._add(finding, sighting, violation)
         for name in self._fixed - set(names.values()):
             self.known[name] = _without(self.known[name], [violation for _, violation in seen])
         return names
 
-    def _find(self, sighting: Sighting, violation: Bug) -> Finding | None:
+    def _find(self, sighting: Sighting, violation: Bug) -> TrackedBug | None:
         candidates = self._candidates(sighting, violation)
         fitting = (finding for finding in candidates if not self._contradicts(finding, sighting, violation))
 
-        def rank(finding: Finding) -> tuple[bool, ...]:
+        def rank(finding: TrackedBug) -> tuple[bool, ...]:
             differs = same_bug.has_other_diagnosis(finding.marks, violation.marks)
             # An ID that an earlier release stored has no diagnosis to agree with.
             is_former = bool(finding.id_of(violation.signature)) and not _is_of_cluster(finding.marks)
@@ -100,7 +100,7 @@ class Filing:
         narrower = replace(signature, situation=f"{signature.situation}, {diagnosis}")
         return replace(violation, signature=narrower, former=(signature,))
 
-    def _is_last_resort(self, finding: Finding, sighting: Sighting) -> bool:
+    def _is_last_resort(self, finding: TrackedBug, sighting: Sighting) -> bool:
         """Return whether a search would reopen a fixed bug that a case can show. Its IDs fit any later bug as well."""
         if sighting.is_replay:  # its own replay decides whether a fixed bug is back
             return finding.gone
@@ -108,7 +108,7 @@ class Filing:
         reopened = any(finding.id in names for names in self._of_entry.values())
         return searched and finding.repeatable and finding.gone and not reopened
 
-    def _candidates(self, sighting: Sighting, violation: Bug) -> Iterator[Finding]:
+    def _candidates(self, sighting: Sighting, violation: Bug) -> Iterator[TrackedBug]:
         known = [finding for finding in self.known.values() if finding.id not in self._fixed]
         known = [finding for finding in known if not passed_stories.rule_out(finding, sighting)]
         yield from (finding for finding in known if finding.id_of(violation.signature))
@@ -131,7 +131,7 @@ class Filing:
         if sighting.bug is not None:
             yield from (narrow[name] for name in self._of_entry[sighting.bug] if name in narrow)
 
-    def _contradicts(self, finding: Finding, sighting: Sighting, violation: Bug) -> bool:
+    def _contradicts(self, finding: TrackedBug, sighting: Sighting, violation: Bug) -> bool:
         """Return whether a violation shows another mistake than the finding had before this suite run."""
         if (stored := self._stored.get(finding.id)) is None or violation.repeat:
             return False
@@ -149,7 +149,7 @@ class Filing:
             random_run=sighting.bug is None,
         )
 
-    def _add(self, finding: Finding, sighting: Sighting, violation: Bug) -> tuple[str, Bug]:
+    def _add(self, finding: TrackedBug, sighting: Sighting, violation: Bug) -> tuple[str, Bug]:
         if violation.signature.id != finding.id:
             violation = self._distinct(violation)
         if sighting.is_replay and not finding.id_of(violation.signature) and not _is_graver(violation, finding):
@@ -179,17 +179,17 @@ class Filing:
         return finding.id, violation
 
 
-def _is_graver(violation: Bug, finding: Finding) -> bool:
+def _is_graver(violation: Bug, finding: TrackedBug) -> bool:
     return same_bug.gravity(violation.claim) > max(map(same_bug.gravity, finding.claims))
 
 
-def _nearest(finding: Finding, claim: str) -> Signature:
+def _nearest(finding: TrackedBug, claim: str) -> Signature:
     """Return the finding's signature with this claim, or else its most severe."""
     signatures = finding.example_signature, *finding.signatures
     return max(signatures, key=lambda signature: (signature.claim == claim, same_bug.gravity(signature.claim)))
 
 
-def _fits(finding: Finding, sighting: Sighting, violation: Bug) -> bool:
+def _fits(finding: TrackedBug, sighting: Sighting, violation: Bug) -> bool:
     """Return whether a violation can be a finding's own. Earlier releases gave all failed expectations one ID."""
     if asserted.CLAIM not in (finding.signature.claim, violation.claim):
         return True
@@ -199,13 +199,13 @@ def _fits(finding: Finding, sighting: Sighting, violation: Bug) -> bool:
     return sighting.entry.name in finding.scenarios and finding.own_step == step
 
 
-def _has_expectation(finding: Finding, violation: Bug) -> bool:
+def _has_expectation(finding: TrackedBug, violation: Bug) -> bool:
     """Return whether a violation is the finding's failed `expect`, under any name that its story has had."""
     situations = (expectations.situation(finding.expectation, name) for name in finding.scenarios)
     return finding.signature.lock == violation.signature.lock and violation.signature.situation in situations
 
 
-def _marks(finding: Finding, *, same_id: bool) -> tuple[Mark, ...]:
+def _marks(finding: TrackedBug, *, same_id: bool) -> tuple[Mark, ...]:
     """Return a finding's marks. Earlier releases stored only its example's diagnosis, and its IDs may have others."""
     entry = finding.shown
     if same_id or not entry.diagnosis or _is_of_cluster(finding.marks):
@@ -218,7 +218,7 @@ def _is_of_cluster(marks: Collection[Mark]) -> bool:
     return any(mark.basis is Basis.DIAGNOSIS for mark in marks)
 
 
-def _is_fixed(finding: Finding, seen: Sequence[Seen]) -> bool:
+def _is_fixed(finding: TrackedBug, seen: Sequence[Seen]) -> bool:
     """Return whether no violation resembles the example of a cluster's finding, whose replay has passed."""
     example = finding.example_marks
 
@@ -231,7 +231,7 @@ def _is_fixed(finding: Finding, seen: Sequence[Seen]) -> bool:
     return _is_of_cluster(example) and not any(resembles(violation) for _, violation in seen)
 
 
-def _without(finding: Finding, violations: Sequence[Bug]) -> Finding:
+def _without(finding: TrackedBug, violations: Sequence[Bug]) -> TrackedBug:
     """Return a fixed finding without the IDs and marks of violations that have outlived it."""
     signatures = {violation.signature for violation in violations}
     foreign = {mark for violation in violations for mark in violation.marks} - set(finding.example_marks)
@@ -244,7 +244,7 @@ def _order(sighting: Sighting, violation: Bug) -> tuple[bool, bool, int]:
     return violation.repeat, sighting.is_replay, len(violation.signature.faults) if sighting.by_chance else -1
 
 
-def _spans(finding: Finding, violation: Bug) -> bool:
+def _spans(finding: TrackedBug, violation: Bug) -> bool:
     """Return whether the finding covered the violation in the release that stored it, and is not narrowed yet."""
     # A consequence says nothing about the finding of its cause, which has the cause's own violation.
     former = violation.former[:1] if violation.repeat else violation.former

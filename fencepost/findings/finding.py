@@ -116,7 +116,7 @@ class StoryRun:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class TrackedBug:
     """One bug, named after the signature under which it first showed, and its counts in each suite run.
 
     `steps` and `meaning` explain the best example so far; `run` is that example's directory in its store.
@@ -273,13 +273,16 @@ class Finding:
         return {"id": self.id, "state": str(self.state), **asdict(self)}
 
     @staticmethod
-    def parse(document: Mapping[str, Any]) -> Finding:
+    def parse(document: Mapping[str, Any]) -> TrackedBug:
         """Parse the content of finding.json. Raises TypeError if it is not a finding."""
         try:
-            finding = msgspec.convert(msgspec.to_builtins(document), Finding)
+            finding = msgspec.convert(msgspec.to_builtins(document), TrackedBug)
         except msgspec.ValidationError as problem:
             raise TypeError(str(problem)) from problem
         if document.get("state") == State.RESOLVED and finding.nights and not finding.gone:
             # Earlier releases also resolved a finding after enough clean runs. Its return must still be news.
             return replace(finding, nights=(*finding.nights[:-1], replace(finding.nights[-1], fixed=True)))
         return finding
+
+
+Finding = TrackedBug  # its released name

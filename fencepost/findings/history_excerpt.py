@@ -18,9 +18,9 @@ from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import ORIGIN, RunFolder
 from fencepost.results.entries import explanation
 from fencepost.results.entries.explanation import Explanation
+from fencepost.runs.analysis import node_evidence
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.provenance import source_files
-from fencepost.runs.results import node_evidence
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 
 

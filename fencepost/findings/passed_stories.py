@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.findings.sightings import Sighting
 from fencepost.results.bugs.bug import Bug
-from fencepost.runs.results.outcome import Status
+from fencepost.runs.analysis.outcome import Status
 
 
-def noted(finding: Finding, showing: Iterable[Sighting], runs: Iterable[Sighting]) -> Finding:
+def noted(finding: TrackedBug, showing: Iterable[Sighting], runs: Iterable[Sighting]) -> TrackedBug:
     """Return the finding with the stories that are `showing` it, and those of the `runs` that passed beside it."""
     stories = {story.digest: story for story in finding.stories}
     stories |= {run.story.digest: replace(run.story, showed=True) for run in showing if run.story}
@@ -28,7 +28,7 @@ def noted(finding: Finding, showing: Iterable[Sighting], runs: Iterable[Sighting
     return replace(finding, stories=tuple(stories.values()))
 
 
-def rule_out(finding: Finding, run: Sighting) -> bool:
+def rule_out(finding: TrackedBug, run: Sighting) -> bool:
     """Return whether a run's story has passed beside the finding, on other code. It may be renamed or edited since."""
     if not finding.stories or run.story is None:
         return False
@@ -37,7 +37,7 @@ def rule_out(finding: Finding, run: Sighting) -> bool:
     return bool(earlier) and not any(story.showed or run.has_code(story.build, story.settings) for story in earlier)
 
 
-def with_own_id(violation: Bug, run: Sighting, findings: Sequence[Finding]) -> Bug:
+def with_own_id(violation: Bug, run: Sighting, findings: Sequence[TrackedBug]) -> Bug:
     """Return the violation with its story in its ID, if a finding that is ruled out would otherwise have that ID."""
     others = [finding for finding in findings if rule_out(finding, run)]
     while run.story and any(finding.id_of(violation.signature) for finding in others):

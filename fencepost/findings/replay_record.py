@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from fencepost.basics.run_folder import RunFolder
-from fencepost.results.evidence import Evidence
+from fencepost.results.evidence import ReplayCounts
 from fencepost.scenario import Scenario
 from fencepost.scenario.reader import read_if_intact
 from fencepost.scenario.writer import to_plain
@@ -67,7 +67,7 @@ def added(record: Sequence[Tally], tally: Tally) -> tuple[Tally, ...]:
     return *earlier, replace(tally, failures=last.failures + tally.failures, chances=last.chances + tally.chances)
 
 
-def evidence(record: Sequence[Tally], story: str, start: Evidence) -> Evidence:
+def evidence(record: Sequence[Tally], story: str, start: ReplayCounts) -> ReplayCounts:
     """Return the evidence of a story, given what was known about it before the record began."""
     broken = {tally.code for tally in record if tally.has_bug}
     total = start

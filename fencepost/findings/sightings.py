@@ -18,15 +18,15 @@ from cluster.code_identity import build_digests, without_aliases
 from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import accepted, replay_record
-from fencepost.findings.finding import Finding, StoryRun, SuiteRunCounts
+from fencepost.findings.finding import StoryRun, SuiteRunCounts, TrackedBug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.signature import TEST_KINDS, Signature, lock_of
 from fencepost.results.of_run import below_floor
 from fencepost.results.stored_results import results_of
+from fencepost.runs.analysis import stored_bugs
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.provenance import containers
-from fencepost.runs.results import stored_bugs
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario.reader import read_if_intact
 
 COMMIT_DIGITS = 12
@@ -48,7 +48,7 @@ class Sighting:
     """
 
     place: int
-    entry: Entry
+    entry: SuiteRun
     run: RunFolder
     part: int = 0
     bug: tuple[int, str] | None = None
@@ -88,7 +88,7 @@ class Sighting:
     def has_code(self, build: str, settings: str) -> bool:
         return build in self._builds and settings == self.settings
 
-    def has_code_that_showed(self, finding: Finding) -> bool:
+    def has_code_that_showed(self, finding: TrackedBug) -> bool:
         if any(tally.has_bug and tally.code == (self.build, self.settings) for tally in finding.record):
             return True
         return any(night.seen and self.has_code_of(night) for night in finding.nights)
@@ -136,13 +136,13 @@ class Sighting:
         evidence = stored_bugs.evidence(run, violation.claim)
         return replace(self, run=run), replace(violation, evidence=evidence)
 
-    def ran_scenario_of(self, finding: Finding) -> bool:
+    def ran_scenario_of(self, finding: TrackedBug) -> bool:
         """Return whether this run exercised a scenario that has shown the finding, on the same lock."""
         entry = self.entry
         exercised = entry.status in _VERDICTS and not below_floor(entry.results) and not entry.planted
         return exercised and entry.name in finding.scenarios and self.lock[1] == finding.signature.library
 
-    def would_show(self, finding: Finding) -> bool:
+    def would_show(self, finding: TrackedBug) -> bool:
         """Return whether the finding would have been noticed here: its claim was judged, and no violation left out."""
         if finding.repeatable and not self._test and self._reproduced() not in finding.signatures:
             return False  # random faults seldom hit what a script aims at
@@ -163,7 +163,7 @@ class Sighting:
         """Return the signature of the `fencepost test` failure whose stored example this run reproduces, if any."""
         if self.entry.file == (stored := RunFolder(self.entry.file.parent)).repro:
             with contextlib.suppress(KeyError, TypeError, ValueError):
-                finding = Finding.parse(document(stored.path / "finding.json"))
+                finding = TrackedBug.parse(document(stored.path / "finding.json"))
                 signature = finding.example_signature
                 if signature.kind in TEST_KINDS and (signature.system, signature.library) == self.lock:
                     return signature
@@ -185,7 +185,7 @@ class Replayed:
     #: If it passed: its clean runs, and the rate that they rule out.
     proof: str = ""
 
-    def fixes(self, finding: Finding) -> bool:
+    def fixes(self, finding: TrackedBug) -> bool:
         """Return whether the replay passed on code that has never shown the bug."""
         return self.passed and self.run is not None and not self.run.has_code_that_showed(finding)
 

@@ -34,7 +34,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import accepted, passed_stories, replay_record
 from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
-from fencepost.findings.finding import Finding, State, SuiteRunCounts
+from fencepost.findings.finding import State, SuiteRunCounts, TrackedBug
 from fencepost.findings.replay_record import Tally
 from fencepost.findings.sightings import REPLAY, Replayed, Sighting, commit_of
 from fencepost.results.bugs import expectations, own_steps
@@ -42,8 +42,8 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.same_bug import gravity
 from fencepost.results.bugs.signature import Signature
 from fencepost.results.entries.bug_entry import escaped
-from fencepost.runs.results import bug_report, stored_bugs
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis import bug_report, stored_bugs
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario.reader import read_if_intact
 
 FILE = "finding.json"
@@ -63,7 +63,7 @@ class Update:
     """The findings after a suite run. This is complete even if the findings directory could not be written."""
 
     #: All findings, by ID.
-    known: dict[str, Finding]
+    known: dict[str, TrackedBug]
     #: The violations of each entry, by its position.
     shown: dict[int, list[Shown]] = field(default_factory=dict)
     #: By finding: its first violation that could be its example.
@@ -90,13 +90,13 @@ class DamagedError(Exception):
     """A finding's file cannot be read; the message says why."""
 
 
-def read(file: Path) -> Finding:
+def read(file: Path) -> TrackedBug:
     """Return the finding in a `finding.json`. Raises DamagedError."""
     try:
         content = file.read_bytes()
         if re.search(rb"^<{7} ", content, re.MULTILINE):
             raise DamagedError("it has a merge conflict")
-        finding = Finding.parse(json.loads(content))
+        finding = TrackedBug.parse(json.loads(content))
     except OSError as problem:
         raise DamagedError(problem.strerror or str(problem)) from problem
     except (KeyError, TypeError, ValueError, RecursionError) as problem:
@@ -106,7 +106,7 @@ def read(file: Path) -> Finding:
     return finding
 
 
-def load(folder: Path) -> list[Finding]:
+def load(folder: Path) -> list[TrackedBug]:
     """Return the readable findings, sorted by ID. `damage` reports the others."""
     found = []
     for path in sorted(folder.glob(f"*/{FILE}")):
@@ -115,7 +115,7 @@ def load(folder: Path) -> list[Finding]:
     return found
 
 
-def save(folder: Path, finding: Finding) -> None:
+def save(folder: Path, finding: TrackedBug) -> None:
     """Write a finding's finding.json and finding.md. Raises OSError."""
     write_json(folder / finding.id / FILE, finding.to_dict())
     write_text(folder / finding.id / "finding.md", page(finding))
@@ -131,7 +131,7 @@ def add_scenario(folder: Path, name: str, scenario: str) -> None:
     _change(folder, name, lambda finding: replace(finding, scenarios=tuple(sorted({*finding.scenarios, scenario}))))
 
 
-def _change(folder: Path, name: str, change: Callable[[Finding], Finding]) -> None:
+def _change(folder: Path, name: str, change: Callable[[TrackedBug], TrackedBug]) -> None:
     # The filing reports a directory that cannot be written.
     with _locked(folder, create=False), contextlib.suppress(OSError, DamagedError):
         save(folder, change(read(folder / name / FILE)))
@@ -139,7 +139,7 @@ def _change(folder: Path, name: str, change: Callable[[Finding], Finding]) -> No
 
 def update(
     folder: Path,
-    entries: Sequence[Entry],
+    entries: Sequence[SuiteRun],
     time: str,
     suite: str = "",
     *,
@@ -222,7 +222,7 @@ class _Night:
                 shutil.rmtree(self._folder / name, ignore_errors=True)
         return result
 
-    def _store(self, finding: Finding, seen: Sequence[Seen], result: Update) -> None:
+    def _store(self, finding: TrackedBug, seen: Sequence[Seen], result: Update) -> None:
         """Save a finding that was counted, or beside which a further story has passed, perhaps in another suite."""
         result.known[finding.id] = noted = passed_stories.noted(finding, (run for run, _ in seen), self._sightings)
         if finding.id in result.counted or noted.stories != finding.stories:
@@ -242,11 +242,11 @@ class _Night:
                 return night
         return None
 
-    def _before(self, finding: Finding) -> Finding:
+    def _before(self, finding: TrackedBug) -> TrackedBug:
         replaced = self._replaced(finding.id)
         return replace(finding, nights=tuple(night for night in finding.nights if night not in replaced))
 
-    def _is_filed_again(self, finding: Finding, seen: Sequence[Seen]) -> bool:
+    def _is_filed_again(self, finding: TrackedBug, seen: Sequence[Seen]) -> bool:
         """Return whether a finding is only this suite run's draft. A whole test groups and names its bugs better."""
         stamp = self._stamp
         is_draft = all(night.provisional and night.suite == stamp.suite for night in self._stored[finding.id].nights)
@@ -256,7 +256,7 @@ class _Night:
         again = (signature for signature in shown if gravity(signature.claim) >= worst)
         return is_draft and self._whole and any(map(finding.id_of, again))
 
-    def _counts(self, finding: Finding, seen: Sequence[Seen], result: Update) -> SuiteRunCounts | None:
+    def _counts(self, finding: TrackedBug, seen: Sequence[Seen], result: Update) -> SuiteRunCounts | None:
         """Return the finding's counts in this suite run; None if the suite run says nothing about it."""
         stamp = self._stamp
         replay = self._replays[finding.id]
@@ -282,7 +282,7 @@ class _Night:
         news = tuple(sorted(result.news.get(finding.id, ())))
         return replace(counts, time=stamp.time, suite=suite, provisional=stamp.provisional, news=news, ids=ids)
 
-    def _unshown_ids(self, finding: Finding, shown: Sequence[str], result: Update) -> list[str]:
+    def _unshown_ids(self, finding: TrackedBug, shown: Sequence[str], result: Update) -> list[str]:
         """Return the bug IDs that the finding's replay or an unfinished run has shown, and no entry has."""
         ids: list[str] = []
         if self._replays[finding.id].reproduced and finding.id in self._stored:
@@ -297,7 +297,9 @@ class _Night:
         renamed = {name for other in finding.further if other.signature.id in shown for name in other.former_ids}
         return [name for name in dict.fromkeys(ids) if name not in {*shown, *renamed}]
 
-    def _with_night(self, finding: Finding, counts: SuiteRunCounts, seen: Sequence[Seen], *, announce: bool) -> Finding:
+    def _with_night(
+        self, finding: TrackedBug, counts: SuiteRunCounts, seen: Sequence[Seen], *, announce: bool
+    ) -> TrackedBug:
         names = {*finding.scenarios, *(sighting.entry.name for sighting, _ in seen)}
         was_reported = any(night.seen and not night.provisional for night in self._replaced(finding.id))
         counts = replace(counts, provisional=counts.provisional and not was_reported)
@@ -334,7 +336,7 @@ class _Night:
                             keep_first(target)
                         example.write(target)
 
-    def _needs_example(self, finding: Finding, stored: RunFolder) -> bool:
+    def _needs_example(self, finding: TrackedBug, stored: RunFolder) -> bool:
         """Return whether a finding that has shown has no example, or one whose replay would wrongly call it fixed."""
         replay = self._replays[finding.id]
         if not finding.scenarios or not stored.versions.exists():
@@ -350,7 +352,7 @@ def _example(sighting: Sighting, violation: Bug, events: Sequence[Event], findin
     return Example(violation, sighting.run, events, origin=None if sighting.bug else origin)
 
 
-def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], replay: Replayed) -> SuiteRunCounts:
+def _counts(finding: TrackedBug, seen: Sequence[Seen], others: Sequence[Sighting], replay: Replayed) -> SuiteRunCounts:
     """Return how often a suite run showed a finding. The `others` are all its runs of the finding's scenarios."""
     showing = [sighting for sighting, _ in seen]
     able = [other for other in others if other.would_show(finding)]
@@ -376,12 +378,12 @@ def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], 
     )
 
 
-def has_example_of(violation: Bug, known: Iterable[Finding]) -> bool:
+def has_example_of(violation: Bug, known: Iterable[TrackedBug]) -> bool:
     """Return whether one of the findings covers the violation, or did so in the release that stored it."""
     return any(one.id_of(violation.signature) or any(map(one.signature.covers, violation.former)) for one in known)
 
 
-def page(finding: Finding) -> str:
+def page(finding: TrackedBug) -> str:
     """Return the text of `finding.md`."""
     first, last = (
         f"{night.time} in {escaped(night.label)}" if night.label else night.time
@@ -432,7 +434,7 @@ def _file(result: Update, seen: Sequence[Seen], passed: Sequence[str]) -> dict[s
     return filed
 
 
-def _with_causes(finding: Finding, violations: Sequence[Bug]) -> tuple[Finding, tuple[str, ...]]:
+def _with_causes(finding: TrackedBug, violations: Sequence[Bug]) -> tuple[TrackedBug, tuple[str, ...]]:
     """Return the finding with what its latest violations say about IDs, and the narrower IDs that they showed."""
     if not violations:
         return finding, ()
@@ -464,7 +466,7 @@ def _offers(result: Update, filed: dict[str, list[Seen]]) -> dict[tuple[tuple[in
     return offers
 
 
-def _by_content(finding: Finding, folder: Path) -> Finding:
+def _by_content(finding: TrackedBug, folder: Path) -> TrackedBug:
     """Return the finding of a failed `expect` with what its step demands. Earlier releases stored only the step's name.
 
     The finding keeps its ID.
@@ -482,7 +484,7 @@ def _by_content(finding: Finding, folder: Path) -> Finding:
     return replace(finding, expectation=content, signature=signature, legacy_id=finding.id)
 
 
-def _migrated(finding: Finding, folder: Path, sightings: Sequence[Sighting]) -> Finding:
+def _migrated(finding: TrackedBug, folder: Path, sightings: Sequence[Sighting]) -> TrackedBug:
     """Return the finding with the library added to its signature, if it was stored before signatures had one.
 
     The library is taken from a run of the same adapter. The finding keeps its ID.

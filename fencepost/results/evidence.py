@@ -44,20 +44,20 @@ def ruled_out(clean: int) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Evidence:
+class ReplayCounts:
     """A replay had `failures` in its `chances` while the bug was there, and has had `clean` runs since."""
 
     failures: int = 0
     chances: int = 0
     clean: int = 0
 
-    def with_bug(self, failures: int, chances: int) -> Evidence:
+    def with_bug(self, failures: int, chances: int) -> ReplayCounts:
         """Return the evidence after further chances on code that has the bug."""
-        return Evidence(self.failures + failures, self.chances + self.clean + chances)
+        return ReplayCounts(self.failures + failures, self.chances + self.clean + chances)
 
-    def with_clean(self, runs: int) -> Evidence:
+    def with_clean(self, runs: int) -> ReplayCounts:
         """Return the evidence after further clean runs on code that has not shown the bug."""
-        return Evidence(self.failures, self.chances, self.clean + runs)
+        return ReplayCounts(self.failures, self.chances, self.clean + runs)
 
     @property
     def is_deterministic(self) -> bool:
@@ -81,3 +81,6 @@ class Evidence:
             return math.lgamma(first + runs) - math.lgamma(first)
 
         return math.exp(log_product(self.chances - self.failures + 1) - log_product(self.chances + 2))
+
+
+Evidence = ReplayCounts  # its released name

@@ -19,8 +19,8 @@ from checker.claims.node_exits import EXIT
 from checker.history import Event
 from checker.service.outages import OUTAGE
 from fencepost.basics.run_folder import RunFolder
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results.stored_run import StoredRun
 from workloads.interpreter import KILLED
 
 REASON = "the steps showed a violation"

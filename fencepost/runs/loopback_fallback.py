@@ -12,7 +12,7 @@ from cluster import registry, systems
 from cluster.places.networks import privileges
 from cluster.places.networks.selection import PROXIES
 from cluster.systems.server import Server
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Scenario, ScenarioError, override
 
 NOTICE = "no client was served in namespaces; retrying on loopback (set `network: proxies` to start there)"

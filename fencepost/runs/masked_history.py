@@ -15,7 +15,7 @@ import msgspec
 
 from checker.events import HistoryWriter
 from cluster import redaction
-from fencepost.runs.results import node_evidence
+from fencepost.runs.analysis import node_evidence
 from fencepost.runs.store import server_data
 
 

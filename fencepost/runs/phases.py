@@ -27,9 +27,9 @@ from checker.history import Event, EventType, Recorder
 from cluster.errors import PlaceError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import log_stamps
+from fencepost.runs.analysis import node_evidence
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.masked_history import MaskingWriter
-from fencepost.runs.results import node_evidence
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, stop_budget_s
 from fencepost.runs.workload_phases import Record, RecordedPhases

@@ -11,7 +11,7 @@ from cluster.systems import GENERIC
 from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
-from fencepost.runs.results import analysis
+from fencepost.runs.analysis import analysis
 from fencepost.scenario import Scenario, adapters, fault_plan, keepers, story, story_order
 from nemesis.schedule import PlannedFault
 

@@ -18,9 +18,9 @@ from checker.history import NEMESIS, Event
 from checker.service.duty import patience_s
 from cluster import systems
 from cluster.quantities import NS_PER_MS
+from fencepost.runs.analysis import judging
 from fencepost.runs.client_providers import ClientProvider
 from fencepost.runs.floods import Floods
-from fencepost.runs.results import judging
 from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec

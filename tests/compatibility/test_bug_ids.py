@@ -10,12 +10,12 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.filing import Filing
-from fencepost.findings.finding import Finding, Size, SuiteRunCounts
+from fencepost.findings.finding import Size, SuiteRunCounts, TrackedBug
 from fencepost.findings.sightings import Sighting
 from fencepost.results.lock_test import read_test
 from fencepost.results.of_test import judged
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from tests.compatibility.commands import unpack
 from tests.compatibility.interface import contains
 from tests.fencepost.locktest.replay import replayed
@@ -38,8 +38,8 @@ def test_a_stored_finding_with_an_earlier_id_is_not_new(earlier, tmp_path):
     done = replayed("rounds-lease", tmp_path)
     violation = done.identify(done.parts[0], RunFolder(tmp_path))
     (signature,) = (one for one in violation.former if one.id == earlier)
-    filing = Filing({earlier: Finding(signature, "", (), (SuiteRunCounts("", 1, 1),), Size(0, 0, 0))})
-    sighting = Sighting(0, Entry(tmp_path, "", Status.VIOLATION), RunFolder(tmp_path))
+    filing = Filing({earlier: TrackedBug(signature, "", (), (SuiteRunCounts("", 1, 1),), Size(0, 0, 0))})
+    sighting = Sighting(0, SuiteRun(tmp_path, "", Status.VIOLATION), RunFolder(tmp_path))
     assert (filing.assign([(sighting, violation)]), filing.news) == ({0: earlier}, {})
 
 

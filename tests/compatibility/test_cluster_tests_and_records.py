@@ -8,7 +8,7 @@ import pytest
 from cluster.places.networks import privileges
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.lock_test import read_test
-from fencepost.runs.results import record
+from fencepost.runs.analysis import record
 from tests.compatibility import interface
 from tests.compatibility.commands import fencepost, unpack
 from tests.compatibility.interface import contains

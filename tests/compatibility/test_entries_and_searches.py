@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster.places.networks import privileges
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.results.entries import bug_entry
 from fencepost.runs.store import index
 from tests.compatibility.commands import fencepost, unpack
@@ -54,7 +54,7 @@ def test_every_stored_finding_is_read_whole(project):
     assert len(paths) == 3
     for path in paths:
         then = json.loads(path.read_text())
-        assert contains(json.loads(msgspec.json.encode(Finding.parse(then).to_dict())), then), path
+        assert contains(json.loads(msgspec.json.encode(TrackedBug.parse(then).to_dict())), then), path
 
 
 def test_a_stored_search_is_explained_without_its_adapter(release, project):

@@ -1,6 +1,7 @@
 """Modules that have moved can still be imported by their released paths."""
 
 import importlib
+import pkgutil
 import subprocess
 import sys
 
@@ -17,12 +18,31 @@ MOVED = checker.moved_modules.MOVED | fencepost.basics.moved_modules.MOVED
     ("old", "new"),
     [
         ("fencepost.suites.runner", "fencepost.gates.suites.runner"),
+        ("fencepost.runs.results.analysis", "fencepost.runs.analysis.analysis"),
+        ("fencepost.locktest.results.summary", "fencepost.campaigns.locktest.pages.summary"),
+        ("fencepost.locktest.results.result", "fencepost.results.lock_test"),
         ("fencepost.locktest.result", "fencepost.results.lock_test"),
         ("fencepost.locktest.search.totals", "fencepost.campaigns.locktest.periods.totals"),
     ],
 )
 def test_a_moved_package_takes_its_modules_along(old, new):
     assert importlib.import_module(old).__name__ == new
+
+
+@pytest.mark.parametrize(
+    ("old", "name_today"),
+    [
+        ("fencepost.runs.results.result_entry:Entry", "SuiteRun"),
+        ("fencepost.findings.finding:Finding", "TrackedBug"),
+        ("fencepost.results.evidence:Evidence", "ReplayCounts"),
+        ("fencepost.campaigns.replays:Result", "Reproduction"),
+        ("fencepost.runs.store.last_suite:SuiteRun", "LastSuite"),
+        ("fencepost.runs.analysis:repro_command", "repro_command"),
+        ("cluster.node.clock:ControlledClock.turn", "shift"),
+    ],
+)
+def test_a_released_name_still_resolves(old, name_today):
+    assert pkgutil.resolve_name(old).__name__ == name_today
 
 
 def test_a_moved_package_gains_no_modules():

@@ -5,7 +5,7 @@ import json
 import msgspec
 import pytest
 
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.gates.audit.baseline import Baseline
 from fencepost.results.entries import bug_entry
 from fencepost.scenario import reader
@@ -39,7 +39,7 @@ def test_replayed_findings_and_their_entries_are_read_whole(project):
     for bug in FINDINGS:
         folder = project / "store/findings" / bug
         finding, entries = (json.loads((folder / name).read_text()) for name in ("finding.json", "bugs.json"))
-        now = json.loads(msgspec.json.encode([Finding.parse(finding).to_dict(), bug_entry.read(folder)]))
+        now = json.loads(msgspec.json.encode([TrackedBug.parse(finding).to_dict(), bug_entry.read(folder)]))
         assert contains(now, [finding, entries]), bug
 
 

@@ -16,7 +16,7 @@ from cluster.places.base import Capability
 from cluster.systems.base import Feature
 from fencepost import scenario
 from fencepost.campaigns.lockd_tools.kill_matrix import TARGETED_SCENARIOS
-from fencepost.runs.results.outcome import Status
+from fencepost.runs.analysis.outcome import Status
 from fencepost.scenario import suite_file
 from fencepost.scenario.nemesis import FAULT_FIELDS
 from fencepost.scenario.reader import FIELDS

@@ -10,7 +10,7 @@ import pytest
 
 import checker
 from checker.operations import OPERATIONS
-from fencepost.runs.results.outcome import NOTHING_CHECKED
+from fencepost.runs.analysis.outcome import NOTHING_CHECKED
 from tests.docs.markdown import DOCS, blocks, first_column
 
 GUIDE = DOCS / "reference/histories.md"

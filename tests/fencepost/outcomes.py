@@ -6,7 +6,7 @@ from pathlib import Path
 
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 from fencepost.basics.run_folder import RunFolder
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Expectation, Scenario
 from workloads.spec import WorkloadSpec
 

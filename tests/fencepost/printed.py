@@ -1,9 +1,9 @@
 """The summaries of runs, tests and suites, as the commands print them."""
 
-from fencepost.campaigns.locktest.results import summary as test_summary
+from fencepost.campaigns.locktest.pages import summary as test_summary
 from fencepost.gates.suites import page
 from fencepost.output import terminal
-from fencepost.runs.results import summary as run_summary
+from fencepost.runs.analysis import summary as run_summary
 
 
 def of_run(outcome, *, verbose=False):

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from checker import Verdict, severity
 from fencepost.basics.run_folder import RunFolder
-from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.runs.analysis.stored_run import RunState, StoredRun
 from fencepost.runs.store import index
 from tests.fencepost.typed import fencepost
 

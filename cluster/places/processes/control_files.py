@@ -63,10 +63,10 @@ class ControlFiles:
             self._disks[node] = ControlFile(home / DISK_NAME, create=True)
 
     def skew_clock(self, node: str, setting: ClockSetting) -> None:
-        self._clock(node).turn(setting.step_ns, setting.rate)
+        self._clock(node).shift(setting.step_ns, setting.rate)
 
     def reset_clock(self, node: str) -> None:
-        self._clock(node).right()
+        self._clock(node).restore()
 
     def break_disk(self, node: str, mode: DiskMode | None, slow_ms: int) -> None:
         disk = self._disk(node)

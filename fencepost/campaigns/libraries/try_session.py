@@ -15,7 +15,7 @@ from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.libraries.adapter_checks import CLIENTS, first_lease_s
 from fencepost.runs import host_turn
-from fencepost.runs.results import record
+from fencepost.runs.analysis import record
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import NotReadyError, PhaseError
 from fencepost.scenario import Scenario, adapters, container_fields

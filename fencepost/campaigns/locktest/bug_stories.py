@@ -28,9 +28,9 @@ from fencepost.results.diagnosis import clusters, facts, mistakes
 from fencepost.results.entries import bug_entry
 from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.results.stored_results import finding_of
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario
 
 #: The share of its remaining time that a test gives up for stories, once it has found a bug that needs one.

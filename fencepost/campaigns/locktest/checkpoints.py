@@ -15,10 +15,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from fencepost.basics.run_folder import RunFolder
-from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.results.lock_test import LockTestResult, write_test
 from fencepost.results.of_test import merged
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Scenario, schema
 from fencepost.scenario.writer import dump_repro
 

@@ -31,8 +31,8 @@ from fencepost.campaigns.locktest.judging import confirmation
 from fencepost.campaigns.locktest.judging.run_log import RunLog
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.campaigns.locktest.lock_under_test import subject_of
+from fencepost.campaigns.locktest.pages import bug_entries, html_report, summary
 from fencepost.campaigns.locktest.planning.state import LockTestState
-from fencepost.campaigns.locktest.results import bug_entries, html_report, summary
 from fencepost.campaigns.locktest.running import case_directories, kept_data
 from fencepost.campaigns.locktest.running.case_executor import logged
 from fencepost.campaigns.replays.reduction.stored import BUDGET_S, applies_to
@@ -45,11 +45,11 @@ from fencepost.results.lock_test import LockTestResult, State, write_test
 from fencepost.results.of_test import merged
 from fencepost.results.stored_results import write_results
 from fencepost.runs import event_loop, host_turn, userns_fork
+from fencepost.runs.analysis import record, tables
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.provenance import code_copy
 from fencepost.runs.provenance.tested_code import withheld
-from fencepost.runs.results import record, tables
-from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.store import disk_space, layout
 from fencepost.scenario import Scenario, adapters, container_fields, dump, fixed_addresses, schema
 from fencepost.scenario.writer import dump_repro

@@ -16,7 +16,7 @@ from checker.timeline import Timeline
 from cluster import places
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.replays import reports
-from fencepost.runs.results import repro_file
+from fencepost.runs.analysis import repro_file
 from fencepost.scenario import Scenario, ScenarioError, by_role, fault_plan, override, read, story
 
 

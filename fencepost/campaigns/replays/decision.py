@@ -24,10 +24,10 @@ from fencepost.output.summary import Summary
 from fencepost.results import result as results
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.results.evidence import SAMPLE, Evidence, ruled_out
+from fencepost.results.evidence import SAMPLE, ReplayCounts, ruled_out
 from fencepost.results.gap import Gap, Kind
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.violation_rate import Repetition
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.violation_rate import Repetition
 from fencepost.scenario import Scenario
 from fencepost.scenario.reproduces import Reproduces
 
@@ -38,7 +38,7 @@ EDITED = "the replay's file was edited after it failed"
 TIME_UP = "it would not have ended in time"
 
 
-class Result(StrEnum):
+class Reproduction(StrEnum):
     REPRODUCED = "reproduced"
     NOT_REPRODUCED = "not reproduced"
     #: Too few runs had the bug's situation and a verdict.
@@ -78,7 +78,7 @@ class Replay:
     #: In how many ways the nodes can have the roles, if the report does not say which is the right one.
     situations: int = 1
     #: What was known before these runs; None if one run decides.
-    evidence: Evidence | None = None
+    evidence: ReplayCounts | None = None
     #: Why no number of clean runs would show that the bug is gone.
     doubt: str = ""
     #: What has changed, so that these runs are not the test that failed.
@@ -146,11 +146,11 @@ class Replay:
         return max(1, min(self.needed, SAMPLE if self.withdrawn else RUNS_MAX) - self.clean)
 
     @property
-    def result(self) -> Result:
+    def result(self) -> Reproduction:
         if self.seen:
-            return Result.REPRODUCED
+            return Reproduction.REPRODUCED
         is_gone = self._is_enough and not (self.doubt or self.withdrawn)
-        return Result.NOT_REPRODUCED if is_gone else Result.DID_NOT_HAPPEN
+        return Reproduction.NOT_REPRODUCED if is_gone else Reproduction.DID_NOT_HAPPEN
 
     @property
     def _is_enough(self) -> bool:
@@ -164,7 +164,7 @@ class Replay:
         failed = (trial for trial in self.trials if trial.shown in (Shown.SAME_BUG, Shown.OTHER_BUG))
         bugs = [Bug(trial.entry or BugEntry("", trial.shown)) for trial in failed]
         gaps = [Gap(Kind.FAILED, outcome.failure) for outcome in self.outcomes if outcome.failure]
-        if self.result is Result.DID_NOT_HAPPEN and not bugs:
+        if self.result is Reproduction.DID_NOT_HAPPEN and not bugs:
             is_undecided = self.signal or self._count(Shown.NO_VERDICT)
             gaps.append(Gap(Kind.UNDECIDED if is_undecided else Kind.TOO_LITTLE, self.reason))
             if self.stopped is not None:
@@ -185,7 +185,7 @@ class Replay:
         parts = [self.reason]
         if other := self._count(Shown.OTHER_BUG):
             parts.append(f"{counted(other, 'run')} showed another bug")
-        elif self.result is Result.NOT_REPRODUCED and self.evidence is not None and self.evidence.chances > 1:
+        elif self.result is Reproduction.NOT_REPRODUCED and self.evidence is not None and self.evidence.chances > 1:
             parts.append(f"it showed in {self.evidence.failures} of {self.evidence.chances} before")
         if self.stopped is not None:
             parts.append(f"no further run could start: {self.stopped.reason}")
@@ -221,7 +221,7 @@ class Replay:
             return f"reproduced in {self.seen} of {counted(len(self.trials), 'run')}"
         if self.withdrawn:
             return f"no longer checked: {self.withdrawn}"
-        if self.result is Result.NOT_REPRODUCED:
+        if self.result is Reproduction.NOT_REPRODUCED:
             return f"not reproduced in {clean}, {self._ruled_out(earlier + self.clean)}"
         if self.clean and self.doubt:
             return f"not seen in {clean}, but {self.doubt}"
@@ -255,3 +255,6 @@ def same_code(run: RunFolder) -> str:
     if compared := run.section("hosts").get("compared"):
         return f"this code has shown the bug (compared on the hosts: {compared}; list more in `release_files`)"
     return "this code has shown the bug"
+
+
+Result = Reproduction  # its released name

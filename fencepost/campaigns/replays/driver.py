@@ -27,10 +27,10 @@ from fencepost.campaigns.replays.decision import (
 from fencepost.campaigns.replays.terminal import Display
 from fencepost.campaigns.replays.trial import Shown, judge
 from fencepost.campaigns.replays.workers import Workers
-from fencepost.results.evidence import SAMPLE, Evidence, Risk
+from fencepost.results.evidence import SAMPLE, ReplayCounts, Risk
 from fencepost.results.gap import Gap, Kind
 from fencepost.runs import runner
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Scenario
 from fencepost.scenario.reproduces import Reproduces
 
@@ -48,7 +48,7 @@ def replay(
     display: Display | None = None,
     run: Callable[..., Outcome] = runner.run,
     once: bool = False,
-    evidence: Evidence | None = None,
+    evidence: ReplayCounts | None = None,
     risk: Risk = Risk.ONCE,
     workers: Workers | None = None,
     deadline: float = math.inf,
@@ -133,7 +133,7 @@ def _given_up(bug: Reproduces | None, outcome: Outcome) -> str:
     return promise_changes.given_up(bug.promises, now, bug.checks, has_faults=has_faults)
 
 
-def _planned(exact: Replay, scenario: Scenario, evidence: Evidence, risk: Risk) -> Replay:
+def _planned(exact: Replay, scenario: Scenario, evidence: ReplayCounts, risk: Risk) -> Replay:
     """Return the plan for a known bug. `exact` is the one for a scenario that needs one run of each assignment."""
     left = evidence.runs_left(risk)
     state = replace(exact, doubt=NEVER_FAILED if left is None else "")

@@ -15,14 +15,14 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.replays import promise_changes
 from fencepost.campaigns.replays.decision import is_search, varies
 from fencepost.findings import replay_record, sightings
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.results.bugs.signature import TEST_KINDS
 from fencepost.results.entries import bug_entry, explanation
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.results.evidence import Evidence
+from fencepost.results.evidence import ReplayCounts
 from fencepost.results.stored_results import read_results
-from fencepost.runs.results.repro_file import bug_of, is_about, with_chances
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.repro_file import bug_of, is_about, with_chances
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.reproduces import Reproduces
 
@@ -58,7 +58,7 @@ def _wanted(scenario: Scenario, entry: BugEntry | None) -> Reproduces | None:
     return bug if failed is None else replace(bug, step=str(failed[1]["data"].get("step") or ""))
 
 
-def evidence(scenario: Scenario, bug: Reproduces, *, trusting: bool = False) -> Evidence:
+def evidence(scenario: Scenario, bug: Reproduces, *, trusting: bool = False) -> ReplayCounts:
     """Return how often a report's file has shown its bug, and the clean runs that suites have had since.
 
     The run that found the bug counts if it was a run of this file. With `trusting`, it also counts for a file with
@@ -67,13 +67,13 @@ def evidence(scenario: Scenario, bug: Reproduces, *, trusting: bool = False) -> 
     finding = _finding_beside(scenario)
     record = () if finding is None else finding.record
     story = replay_record.story_id(scenario)
-    replayed = replay_record.evidence(record, story, Evidence(bug.seen, bug.runs))
+    replayed = replay_record.evidence(record, story, ReplayCounts(bug.seen, bug.runs))
     if bug.runs or is_search(scenario) or _needs_used_cluster(scenario, finding):
         return replayed
     if _is_imitation(scenario) and (replayed.chances or not trusting):
         return replayed
     runs = 1 if finding is None or replayed.failures else finding.runs_per_sighting
-    return replay_record.evidence(record, story, Evidence(1, runs))
+    return replay_record.evidence(record, story, ReplayCounts(1, runs))
 
 
 def showed_on_code_of(scenario: Scenario, run: RunFolder) -> bool:
@@ -92,7 +92,7 @@ def _is_imitation(scenario: Scenario) -> bool:
     return varies(scenario) and bool(scenario.nemesis) and not scenario.workload.steps
 
 
-def _needs_used_cluster(scenario: Scenario, finding: Finding | None) -> bool:
+def _needs_used_cluster(scenario: Scenario, finding: TrackedBug | None) -> bool:
     """Return whether the file is that of a cluster's case which no rerun on a fresh cluster has confirmed."""
     folder = directory_of(scenario)
     if folder is None or scenario.nodes == 1 or not scenario.workload.steps:
@@ -134,10 +134,10 @@ def _implied(scenario: Scenario) -> Reproduces | None:
     return expected or (None if folder.results.exists() else Reproduces())
 
 
-def _finding_beside(scenario: Scenario) -> Finding | None:
+def _finding_beside(scenario: Scenario) -> TrackedBug | None:
     if scenario.path is None:
         return None
     try:
-        return Finding.parse(document(scenario.path.with_name("finding.json")))
+        return TrackedBug.parse(document(scenario.path.with_name("finding.json")))
     except (KeyError, TypeError, ValueError, StopIteration):
         return None

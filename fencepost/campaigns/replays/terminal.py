@@ -11,7 +11,7 @@ from cluster.plurals import counted
 from fencepost.basics import vocabulary
 from fencepost.basics.terminal_escaping import indented
 from fencepost.campaigns.replays import reports
-from fencepost.campaigns.replays.decision import EDITED, NEVER_FAILED, RUNS_MAX, Replay, Result
+from fencepost.campaigns.replays.decision import EDITED, NEVER_FAILED, RUNS_MAX, Replay, Reproduction
 from fencepost.campaigns.replays.trial import Shown, Trial
 from fencepost.output import terminal
 from fencepost.output.summary import Summary
@@ -19,7 +19,7 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries import bug_entry
 from fencepost.results.evidence import Risk
 from fencepost.results.gap import Gap, Kind
-from fencepost.runs.results import summary, tables
+from fencepost.runs.analysis import summary, tables
 from fencepost.scenario import Scenario
 
 #: A longer script would bury the result. `-v` shows it.
@@ -106,7 +106,7 @@ class Count(Display):
 
 def caveats(replay: Replay) -> Iterator[str]:
     """Yield what weakens the result "not reproduced"."""
-    if replay.bug is None or replay.result is not Result.NOT_REPRODUCED:
+    if replay.bug is None or replay.result is not Reproduction.NOT_REPRODUCED:
         return
     if replay.evidence is not None and replay.clean < (needed := replay.evidence.runs_left(Risk.ONCE) or 0):
         yield f"so few runs may miss this bug; it needs --times {max(needed, replay.situations)}"
@@ -129,7 +129,7 @@ def _what_showed(trial: Trial) -> str:
 def _example(replay: Replay) -> Trial:
     """Return the run that best explains the result."""
     failed = [trial for shown in (Shown.SAME_BUG, Shown.OTHER_BUG) for trial in replay.trials if trial.shown is shown]
-    is_valid = replay.result is Result.NOT_REPRODUCED
+    is_valid = replay.result is Reproduction.NOT_REPRODUCED
     telling = [trial for trial in reversed(replay.trials) if trial.is_clean == is_valid]
     return (*failed, *telling, *replay.trials)[0]
 

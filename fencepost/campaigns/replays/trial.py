@@ -14,9 +14,9 @@ from fencepost.results.bugs import fair_replay, own_steps, same_bug
 from fencepost.results.diagnosis import first_violations
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.runs.analysis import bug_report
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.interrupts import TIME_WAS_UP
-from fencepost.runs.results import bug_report
-from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.story import step_name
 

@@ -28,7 +28,7 @@ from fencepost.campaigns.shrinking.shrink import (
     no_violation_message,
     shrinkable,
 )
-from fencepost.results.evidence import Evidence, Risk
+from fencepost.results.evidence import ReplayCounts, Risk
 from fencepost.runs import runner
 from fencepost.runs.store import layout
 from fencepost.scenario import Expectation, Scenario
@@ -61,7 +61,7 @@ def rate_at_least(failed: int, runs: int) -> float:
 
 def repeats_for(failed: int, runs: int) -> int:
     """Return after how many clean runs a candidate lacks the bug that `failed` of the original's `runs` showed."""
-    return Evidence(failed, runs).runs_left(Risk.ONCE) or 0
+    return ReplayCounts(failed, runs).runs_left(Risk.ONCE) or 0
 
 
 @dataclass(frozen=True, slots=True)

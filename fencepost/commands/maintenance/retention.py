@@ -20,13 +20,13 @@ from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import storage
 from fencepost.findings.example import has_story
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.gates.suites import journal
 from fencepost.results.bugs.signature import lock_of
 from fencepost.results.entries import bug_entry
 from fencepost.results.stored_results import read_ending
-from fencepost.runs.results import stored_bugs
-from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.runs.analysis import stored_bugs
+from fencepost.runs.analysis.stored_run import RunState, StoredRun
 from fencepost.runs.store.index import Run
 from fencepost.runs.store.layout import SCRATCH, STAMP
 from fencepost.scenario.reader import read_if_intact
@@ -114,7 +114,7 @@ def remove(store: Path, runs: Sequence[Run], others: Sequence[Path] = ()) -> int
     return freed
 
 
-def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
+def _is_filed(folder: RunFolder, known: Sequence[TrackedBug]) -> bool:
     try:
         is_copy = journal.COPY in read_ending(folder)  # its test has the same evidence
         if is_copy or (not folder.test.exists() and _replays_a_finding(folder, known)):
@@ -125,7 +125,7 @@ def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
     return bool(violations) and all(storage.has_example_of(one, known) for one in violations)
 
 
-def _replays_a_finding(run: RunFolder, known: Sequence[Finding]) -> bool:
+def _replays_a_finding(run: RunFolder, known: Sequence[TrackedBug]) -> bool:
     """Return whether the run is a replay that showed only what the findings of its lock show. It has its own IDs."""
     scenario = read_if_intact(run.scenario)
     is_replay = scenario is not None and (scenario.reproduces is not None or has_story(run))

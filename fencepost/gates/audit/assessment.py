@@ -22,8 +22,8 @@ from fencepost.gates.suites.summary import result_of
 from fencepost.output.summary import Summary
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 
 #: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.
 PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
@@ -38,13 +38,13 @@ class AuditedRun:
     is set if the run is a `fencepost test`.
     """
 
-    entry: Entry
+    entry: SuiteRun
     planted: bool
     tied: bool
     scope: Scope | None = None
 
     @staticmethod
-    def of(entry: Entry, sha256: str, *, planted: bool) -> AuditedRun:
+    def of(entry: SuiteRun, sha256: str, *, planted: bool) -> AuditedRun:
         if entry.folder is None:
             return AuditedRun(entry, planted and entry.planted, False)
         run = RunFolder(entry.folder)

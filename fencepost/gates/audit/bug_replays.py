@@ -23,9 +23,9 @@ from fencepost.gates.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.gates.suites import finding_replays
 from fencepost.gates.suites.comparison import Row
 from fencepost.gates.suites.entry_runner import entry_of
-from fencepost.runs.results import repro_file, tables
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis import repro_file, tables
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import index
 from fencepost.scenario import Scenario, ScenarioError, read
 from fencepost.scenario.reproduces import Reproduces
@@ -43,7 +43,7 @@ class BugReplays:
     console: Console
     interrupted: bool = False
     bugs: list[EarlierBug] = field(default_factory=list)
-    entries: list[Entry] = field(default_factory=list)
+    entries: list[SuiteRun] = field(default_factory=list)
 
     def add(self, report: Report) -> None:
         story_file = f"{STORIES}/{len(self.bugs) + 1}.yaml"
@@ -115,7 +115,7 @@ class BugReplays:
 
     def _interrupt(self) -> None:
         self.interrupted = True
-        self.entries.append(Entry(Path(STORIES), STORIES, Status.NOT_RUN, "the replays ended early"))
+        self.entries.append(SuiteRun(Path(STORIES), STORIES, Status.NOT_RUN, "the replays ended early"))
 
     def _counterpart(self, bug: EarlierBug, story: Scenario) -> Scenario:
         """Return the suite's scenario that tests the same lock as the story. Raises UserError."""

@@ -56,7 +56,7 @@ from fencepost.results.fault_rows import (
 from fencepost.results.lock_test import BASICS, LockTestResult, State, read_test
 from fencepost.results.search_figures import SearchFigures
 from fencepost.results.stored_results import read_results
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, read
 
 OTHER_CHECKS, SERVES = AuditColumn.OTHER.value, AuditColumn.SERVES.value

@@ -26,8 +26,8 @@ from fencepost.output.report.picture_svg import Drawn
 from fencepost.output.summary import Summary, Table
 from fencepost.results.bugs import same_bug
 from fencepost.results.bugs.bug import Bug
+from fencepost.runs.analysis import stored_bugs
 from fencepost.runs.provenance import containers
-from fencepost.runs.results import stored_bugs
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
 PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"

@@ -32,8 +32,8 @@ from fencepost.gates.suites import comparison, runner, sanity_checks
 from fencepost.gates.suites import entry_runner as suite
 from fencepost.gates.suites.journal import Journal
 from fencepost.gates.suites.planning import Plan
-from fencepost.runs.results.result_entry import Entry
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.result_entry import SuiteRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.store import index, server_data
 from fencepost.scenario import Scenario, release_artefacts
 from fencepost.scenario.suite_file import SuiteEntry
@@ -153,7 +153,7 @@ def _write(audit: Audit, out: Path, runs: Sequence[index.Run], key: Path | None)
     return audit
 
 
-def _as_built(subject: Subject, entries: Sequence[Entry]) -> Subject:
+def _as_built(subject: Subject, entries: Sequence[SuiteRun]) -> Subject:
     """If the subject is a project folder, return the package that the runs built from it; otherwise the subject."""
     runs = (RunFolder(entry.folder) for entry in entries if entry.folder is not None and subject.kind == "folder")
     return next((run.subject() for run in runs if run.section("library").get("substitute")), None) or subject

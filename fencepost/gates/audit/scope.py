@@ -13,8 +13,8 @@ from fencepost.campaigns.locktest.cases.server_cases import is_clustered
 from fencepost.campaigns.locktest.clusters.faults import FAULTS
 from fencepost.gates.suites.entry_tests import test_of
 from fencepost.results.lock_test import BASICS, CaseResult, LockTestResult, State
-from fencepost.runs.results.result_entry import Entry
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.result_entry import SuiteRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import LockTestSpec
 
@@ -29,7 +29,7 @@ class Scope:
     has_cluster: bool
 
     @staticmethod
-    def of(entry: Entry) -> Scope | None:
+    def of(entry: SuiteRun) -> Scope | None:
         """Return the scope of an entry that ran a test, or else None. Raises ScenarioError, UserError."""
         if entry.folder is None or (test := test_of(entry)) is None:
             return None

@@ -13,7 +13,7 @@ from fencepost.basics import vocabulary
 from fencepost.gates.audit.fault_table import FaultTable
 from fencepost.gates.audit.scope import has_cluster
 from fencepost.results.stored_results import results_of
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis import kinds
 
@@ -21,7 +21,7 @@ from nemesis import kinds
 _ALIKE = [{name, kind.alike} for name, kind in kinds.KINDS.items() if kind.alike is not None]
 
 
-def in_no_run(scenarios: Sequence[Scenario], entries: Sequence[Entry], table: FaultTable) -> list[str]:
+def in_no_run(scenarios: Sequence[Scenario], entries: Sequence[SuiteRun], table: FaultTable) -> list[str]:
     """Return the applicable claims that got no verdict in any run, and the faults that never took effect.
 
     A group of faults is named as a whole if none of its kinds took effect.
@@ -29,7 +29,7 @@ def in_no_run(scenarios: Sequence[Scenario], entries: Sequence[Entry], table: Fa
     return [*_undecided_checks(scenarios, entries), *_missed_faults(scenarios, table)]
 
 
-def _undecided_checks(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
+def _undecided_checks(scenarios: Sequence[Scenario], entries: Sequence[SuiteRun]) -> list[str]:
     checked = (item for entry in entries for item in results_of(entry.results).claims.items())
     decided = {name for name, claim in checked if claim.verdict in (Verdict.VALID, Verdict.INVALID)}
     claims = {claim for scenario in scenarios for claim in _claims(scenario)}

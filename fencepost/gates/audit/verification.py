@@ -36,10 +36,10 @@ from fencepost.results.gap import Kind
 from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.results.of_test import judged
 from fencepost.results.stored_results import read_content, read_ending
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.provenance import containers, stored_secrets
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.store import index
 from fencepost.scenario import ScenarioError, release_artefacts
 from workloads.script_thread_mapping import STEP
@@ -207,7 +207,7 @@ def _add_current_rules(audited: Sequence[AuditedRun], stated: _Predicate, found:
 
 
 def _derive_legacy(
-    store: Path, stated: _Predicate, runs: list[index.Run], entries: Mapping[str, Entry], found: Verification
+    store: Path, stated: _Predicate, runs: list[index.Run], entries: Mapping[str, SuiteRun], found: Verification
 ) -> str:
     """Return the result of an audit whose statement lists no runs."""
     if any(RunFolder(store / run.folder).subject() for run in runs):
@@ -220,12 +220,12 @@ def _derive_legacy(
 
 
 def _listed_runs(
-    stated: _Predicate, subject: _Resource, entries: dict[str, Entry], found: Verification
+    stated: _Predicate, subject: _Resource, entries: dict[str, SuiteRun], found: Verification
 ) -> list[AuditedRun]:
     """Return the runs that the statement lists, and record in `found` where the stored ones differ."""
     audited = []
     for listed in stated.runs or ():
-        entry = entries.pop(listed.folder or "", None) or Entry(Path(), listed.name, Status.NOT_RUN)
+        entry = entries.pop(listed.folder or "", None) or SuiteRun(Path(), listed.name, Status.NOT_RUN)
         if entry.status is not listed.status and {entry.status, listed.status} & {Status.PASSED, Status.VIOLATION}:
             found.problems.append(
                 f"{listed.name}: the statement says {listed.status}, but its run gives {entry.status}"
@@ -247,7 +247,7 @@ def _listed_runs(
     return audited
 
 
-def _check_earlier_bugs(stated: _Predicate, entries: Mapping[str, Entry], found: Verification) -> None:
+def _check_earlier_bugs(stated: _Predicate, entries: Mapping[str, SuiteRun], found: Verification) -> None:
     for bug in stated.earlier_bugs:
         statuses = {entries[folder].status for folder in bug.runs if folder in entries}
         supported = {Fate.NOT_SEEN}
@@ -269,7 +269,9 @@ def _add_result(assessment: Assessment, stated: _Predicate, subject: _Resource, 
         found.problems.append("the runs contradict the statement: their tests have other filters or numbers of cases")
 
 
-def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[str, Entry], found: Verification) -> str:
+def _legacy_result(
+    stated: _Predicate, runs: list[index.Run], entries: Mapping[str, SuiteRun], found: Verification
+) -> str:
     """Return an audit's result under the rules of the first audit format, in which WARNED meant inconclusive.
 
     A run that fails only under current rules, such as newer coverage minimums, is recorded as a note in `found`.
@@ -296,7 +298,7 @@ def _judged(run: StoredRun, name: str, found: Verification) -> checker.Results:
     return checked
 
 
-def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
+def _recheck(run: RunFolder, name: str, found: Verification) -> SuiteRun:
     """Check a run's history again, and return the run's result.
 
     The stored results are trusted only for whether the harness failed or the run was interrupted.
@@ -305,11 +307,11 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
     recorded = read_ending(run)
     if (recorded.get("failure") and recorded.get("exit_code") != Exit.VIOLATED) or not results.get("claims"):
         located = {"run": {"folder": str(run.path)}} if results else None
-        return Entry(run.scenario, name, Status.HARNESS, results=located)
+        return SuiteRun(run.scenario, name, Status.HARNESS, results=located)
     try:
         if (test := read_test(run.path)) is not None:
             status = _recheck_test(run, test, name, found)
-            return Entry(run.scenario, name, status, results={"run": {"folder": str(run.path)}})
+            return SuiteRun(run.scenario, name, status, results={"run": {"folder": str(run.path)}})
         stored = StoredRun(run)
         scenario, checked = stored.scenario, _judged(stored, name, found)
         for claim, verdict in _proved(run).items():
@@ -321,7 +323,7 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
                 )
     except (HistoryError, OSError, ScenarioError, UserError, ValueError, verifier.Rejected) as problem:
         found.problems.append(f"{run.path}: cannot be verified: {problem}")
-        return Entry(run.scenario, name, Status.HARNESS)
+        return SuiteRun(run.scenario, name, Status.HARNESS)
     outcome = Outcome(replace(scenario, name=name), run, checked, recorded.get("failure"), recorded.get("interrupted"))
     return entry_of(run.scenario, outcome, 0.0)
 

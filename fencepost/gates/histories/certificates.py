@@ -90,7 +90,7 @@ def _unproved(history: Path, certificate: Certificate) -> dict[str, str]:
     claims: Sequence[str] = checker.DEFAULT_CLAIMS
     violated: Sequence[str] = ()
     if history == run.history and (run.results.exists() or run.record.exists()):
-        from fencepost.runs.results.stored_run import StoredRun  # slow to import
+        from fencepost.runs.analysis.stored_run import StoredRun  # slow to import
 
         stored = StoredRun(run)
         claims, violated = (

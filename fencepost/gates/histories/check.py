@@ -70,7 +70,7 @@ def _with_run_options(request: Request, claims: Sequence[str] | None, *, own_err
     `claims`, if given, replace the run's claims. With `own_error`, the request's clock error replaces the run's. If
     `settle` is False, the nodes' logs are not used to resolve operations of unknown outcome.
     """
-    from fencepost.runs.results.stored_run import StoredRun
+    from fencepost.runs.analysis.stored_run import StoredRun
 
     run = StoredRun(RunFolder(request.path))
     request = msgspec.structs.replace(request, path=run.folder.history, cut_short=run.cut_short)
@@ -123,7 +123,7 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
     UserError.
     """
     if request.run is not None and not _needs_other_engine(request, events_wanted):
-        from fencepost.runs.results.record import Rules
+        from fencepost.runs.analysis.record import Rules
 
         history = checker.read(request.path)
         results = request.run.judge(history, Rules(tuple(request.claims), request.options))
@@ -214,7 +214,7 @@ def about(request: Request) -> report.RunInfo:
 
 def write_report(path: Path, events: Sequence[Event], results: dict[str, object], request: Request) -> Iterator[str]:
     """Write the report and yield a line with its path. Raises UserError."""
-    from fencepost.runs.results import analysis
+    from fencepost.runs.analysis import analysis
 
     warning = analysis.write_report(path, events, results, about(request))
     if warning is not None:

@@ -13,7 +13,7 @@ from checker.formats import Format, Layout, Names
 
 if TYPE_CHECKING:
     from fencepost.gates.histories.check_recordings import RecordingCheck
-    from fencepost.runs.results.stored_run import StoredRun
+    from fencepost.runs.analysis.stored_run import StoredRun
 
 
 class Reading(msgspec.Struct, frozen=True):

@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from fencepost.findings import accepted
 from fencepost.findings.accepted import Accepted
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 
 
 class Condition(StrEnum):
@@ -34,12 +34,12 @@ class Acceptance:
 
 
 def of(
-    decided: Mapping[str, Accepted], stored: Sequence[Finding], shown: set[str], today: date
+    decided: Mapping[str, Accepted], stored: Sequence[TrackedBug], shown: set[str], today: date
 ) -> tuple[Acceptance, ...]:
     """Return each entry with its condition. `shown` has the IDs of the findings that the suite run has shown."""
     matched = accepted.matched(stored, decided)
 
-    def covers(entry: Accepted, finding: Finding) -> bool:
+    def covers(entry: Accepted, finding: TrackedBug) -> bool:
         ids = {finding.id, *(signature.id for signature in finding.signatures)}
         return entry.signature in {*ids, *finding.last_seen.causes} or any(matched.get(name) is entry for name in ids)
 
@@ -73,7 +73,7 @@ def briefs(acceptances: Sequence[Acceptance]) -> Iterator[tuple[str, str]]:
             yield "Unused acceptance", f"{', '.join(names)}; {why}"
 
 
-def _condition(entry: Accepted, finding: Finding, today: date, *, is_shown: bool) -> Condition:
+def _condition(entry: Accepted, finding: TrackedBug, today: date, *, is_shown: bool) -> Condition:
     last = finding.nights[-1]
     has_ended = not entry.holds(today, last.version, last.server) if is_shown else entry.is_overdue(today)
     if has_ended:

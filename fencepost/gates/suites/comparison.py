@@ -27,7 +27,7 @@ from fencepost.results.bugs import fair_replay, same_bug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.results.stored_results import read_results
-from fencepost.runs.results import stored_bugs
+from fencepost.runs.analysis import stored_bugs
 from fencepost.runs.store.index import Run
 
 #: The significance level.

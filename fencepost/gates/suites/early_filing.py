@@ -24,8 +24,8 @@ from fencepost.findings.sightings import STORIES, Replayed
 from fencepost.gates.suites.entry_runner import entry_of
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.evidence import SAMPLE
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import layout
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
@@ -42,7 +42,7 @@ class EarlyFiling:
     suite: str
     replays: Mapping[str, Replayed] = field(default_factory=dict)
 
-    def file(self, entries: Sequence[Entry]) -> storage.Update:
+    def file(self, entries: Sequence[SuiteRun]) -> storage.Update:
         """File the violations of finished runs, and the findings that their replays have reproduced."""
         now = datetime.now(UTC).strftime(storage.TIME_FORMAT)
         return storage.update(self.findings, entries, now, self.suite, provisional=True, replays=self.replays)
@@ -66,7 +66,7 @@ class NewBugs:
     #: By the directory of its finding.
     _untold: dict[Path, tuple[Bug, Scenario]] = field(default_factory=dict)
 
-    def note(self, planned: SuiteEntry, entry: Entry, filed: storage.Update, findings: Path) -> None:
+    def note(self, planned: SuiteEntry, entry: SuiteRun, filed: storage.Update, findings: Path) -> None:
         """Remember the new bugs of a run that has just been filed, and those whose reduction can be continued."""
         try:
             scenario = planned.load()
@@ -82,7 +82,7 @@ class NewBugs:
             elif is_new and places.loop_factory(scenario.place) is None:
                 self.needed_s[name] = SAMPLE * (CASE_S * scenario.nodes if scenario.test else entry.seconds)
 
-    def with_stories(self, entry: Entry, shrinker: Shrinker, store: Path) -> Entry:
+    def with_stories(self, entry: SuiteRun, shrinker: Shrinker, store: Path) -> SuiteRun:
         """Return the entry with the stories that could be found for its bugs."""
         stories = {}
         for finding, (bug, scenario) in self._untold.items():

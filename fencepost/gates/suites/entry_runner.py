@@ -25,8 +25,8 @@ from fencepost.basics import vocabulary
 from fencepost.basics.exits import UserError
 from fencepost.gates.suites.summary import Summary as Summary
 from fencepost.results.bugs import fair_replay
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import Scenario, ScenarioError, hosts_file, shipped, suite_file
 from fencepost.scenario.suite_file import SuiteEntry
 
@@ -90,15 +90,15 @@ def title(paths: Sequence[Path]) -> str:
 
 def run_entry(
     one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome], left_s: float = math.inf
-) -> tuple[Entry, bool]:
+) -> tuple[SuiteRun, bool]:
     """Run one entry, and return its result and whether the user interrupted. Errors become the entry's status.
 
     A run that CPU starvation left without a verdict is repeated, if both attempts fit into `left_s` seconds.
     """
     file, began = one.file, time.monotonic()
 
-    def ended(status: Status, message: str) -> Entry:
-        return Entry(file, one.name, status, message, seconds=time.monotonic() - began)
+    def ended(status: Status, message: str) -> SuiteRun:
+        return SuiteRun(file, one.name, status, message, seconds=time.monotonic() - began)
 
     try:
         outcome = run_one(one)
@@ -136,12 +136,12 @@ def _starved(outcome: Outcome) -> bool:
     return not lasting and any(one.data.get("kind") == STARVATION for one in doubts)
 
 
-def entry_of(file: Path, outcome: Outcome, seconds: float) -> Entry:
+def entry_of(file: Path, outcome: Outcome, seconds: float) -> SuiteRun:
     scenario = outcome.scenario
     took_effect = None
     if scenario.nemesis and outcome.results is not None:
         took_effect = outcome.results.coverage.get("faults", 0) > 0
-    return Entry(
+    return SuiteRun(
         file,
         scenario.name,
         outcome.status,
@@ -161,7 +161,7 @@ def _no_chance(outcome: Outcome) -> str:
     return fair_replay.missing(outcome.scenario.expect.invalid[0], (ANY, NO_FAULT), outcome.results.chances, story)
 
 
-def for_newer_release(version: str, entry: Entry, no_chance: str = "") -> Entry:
+def for_newer_release(version: str, entry: SuiteRun, no_chance: str = "") -> SuiteRun:
     """Adjust the result of a run with a newer library release than its scenario names.
 
     If the expected violation no longer occurs, the run passes. The bug counts as fixed if it had its chance.

@@ -8,24 +8,24 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.findings.sightings import REPLAY
 from fencepost.results.lock_test import LockTestResult, read_test
 from fencepost.results.of_test import judged
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.result_entry import SuiteRun
 
 
-def test_of(entry: Entry) -> LockTestResult | None:
+def test_of(entry: SuiteRun) -> LockTestResult | None:
     """Return the result of the entry's `fencepost test`, or None if it is another kind of run."""
     return None if entry.folder is None else read_test(entry.folder)
 
 
-def is_test(entry: Entry) -> bool:
+def is_test(entry: SuiteRun) -> bool:
     return entry.folder is not None and RunFolder(entry.folder).test.is_file()
 
 
-def tests_of(entries: Iterable[Entry]) -> list[LockTestResult]:
+def tests_of(entries: Iterable[SuiteRun]) -> list[LockTestResult]:
     """Return the tests and searches behind the entries. A deliberate bug's does not count."""
     return [test for entry in entries if not entry.planted and (test := test_of(entry))]
 
 
-def case_counts(entries: Iterable[Entry]) -> tuple[int, int]:
+def case_counts(entries: Iterable[SuiteRun]) -> tuple[int, int]:
     """Return how many cases ran, and how many did not. A case counts once for a lock and its server."""
     tests = [test for test in tests_of(entries) if test.search is None]
     ran = {(test.library, test.server, case.name) for test in tests for case in test.cases}
@@ -33,7 +33,7 @@ def case_counts(entries: Iterable[Entry]) -> tuple[int, int]:
     return len(ran), len(left_out - ran)
 
 
-def gaps(entry: Entry) -> list[str]:
+def gaps(entry: SuiteRun) -> list[str]:
     """Return why the entry's test is incomplete. The replay of a finding is meant to stop at its bug."""
     if REPLAY in entry.run or (test := test_of(entry)) is None:
         return []

@@ -32,17 +32,17 @@ from fencepost.campaigns.replays import decision, edits, reports
 from fencepost.campaigns.replays.terminal import Count
 from fencepost.campaigns.replays.workers import ProcessWorkers, Workers
 from fencepost.findings import damage, replay_record, storage
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.findings.replay_record import Tally
 from fencepost.findings.sightings import CONFIRMED, REPLAY, Replayed, Sighting
 from fencepost.gates.suites import entry_tests, other_symptoms
 from fencepost.gates.suites.entry_runner import entry_of, scenarios_of
 from fencepost.gates.suites.renamed_scenarios import is_successor
-from fencepost.results.evidence import SAMPLE, Evidence, Risk
+from fencepost.results.evidence import SAMPLE, ReplayCounts, Risk
 from fencepost.results.gap import Gap, Kind
-from fencepost.runs.results import tables
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis import tables
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import layout
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.fixed_addresses import can_overlap
@@ -62,10 +62,10 @@ _NO_TIME = "its replay needs a longer --for"
 class _Job:
     """A finding's stored `story`, and what is `followed` of it in the suite's scenario `name`."""
 
-    finding: Finding
+    finding: TrackedBug
     file: Path
     story: Scenario
-    evidence: Evidence
+    evidence: ReplayCounts
     name: str
     followed: edits.Followed
     #: Whether another scenario found the example. A difference from that one is no edit.
@@ -91,7 +91,7 @@ class FindingReplays:
     #: The suite's name, as its journals have it.
     suite: str = ""
     by_finding: dict[str, Replayed] = field(default_factory=dict)
-    entries: list[Entry] = field(default_factory=list)
+    entries: list[SuiteRun] = field(default_factory=list)
     interrupted: bool = False
     #: The findings whose replays ran out of time, with the seconds to keep for them at the end of the suite run.
     unfinished_s: dict[str, float] = field(default_factory=dict)
@@ -107,8 +107,8 @@ class FindingReplays:
         planned: Sequence[SuiteEntry],
         shard: tuple[int, int],
         left_s: float | None,
-        file: Callable[[Sequence[Entry]], object] = lambda _: None,
-    ) -> list[Finding]:
+        file: Callable[[Sequence[SuiteRun]], object] = lambda _: None,
+    ) -> list[TrackedBug]:
         """Replay the findings of the shard's entries, and return them. The suite has `left_s` seconds.
 
         `file` gets the `entries` after each replay.
@@ -129,7 +129,7 @@ class FindingReplays:
         self._each(jobs, replay, note)
         return [job.finding for job in jobs if job.finding.id in self.by_finding]
 
-    def finish(self, planned: Sequence[SuiteEntry], entries: Sequence[Entry], suite: str, left_s: float) -> None:
+    def finish(self, planned: Sequence[SuiteEntry], entries: Sequence[SuiteRun], suite: str, left_s: float) -> None:
         """Spend the rest of the time: give each new replay `SAMPLE` chances, and continue the unfinished ones."""
         shown = [*entries, *self.entries]
         is_red = any(entry.status is Status.VIOLATION for entry in shown)
@@ -153,8 +153,12 @@ class FindingReplays:
 
         def note(job: _Job, replayed: Replayed) -> None:
             name = job.finding.id
-            # The suite may have had a milder symptom than the replay.
-            if (replayed.reproduced and name in self.by_finding) if name in filed.counted else replayed.run:
+            if name in filed.counted:
+                # The suite may have had a milder symptom than the replay.
+                supersedes = replayed.reproduced and name in self.by_finding
+            else:
+                supersedes = replayed.run is not None
+            if supersedes:
                 self.by_finding[name] = replayed
 
         names = dict.fromkeys([*filed.counted, *self.unfinished_s])
@@ -189,7 +193,7 @@ class FindingReplays:
                 self.interrupted = True
 
     @contextlib.contextmanager
-    def _guarded(self, finding: Finding) -> Iterator[None]:
+    def _guarded(self, finding: TrackedBug) -> Iterator[None]:
         try:
             yield
         except Exception as problem:  # one finding must not cost the suite its other runs
@@ -197,7 +201,9 @@ class FindingReplays:
                 logger.exception("the replay of %s failed", finding.id)
             self.by_finding.setdefault(finding.id, Replayed(reason=f"its replay cannot run: {problem}"))
 
-    def _jobs(self, findings: Sequence[Finding], planned: Sequence[SuiteEntry], shard: tuple[int, int]) -> list[_Job]:
+    def _jobs(
+        self, findings: Sequence[TrackedBug], planned: Sequence[SuiteEntry], shard: tuple[int, int]
+    ) -> list[_Job]:
         loaded = scenarios_of(planned) if findings else {}
         jobs = []
         for finding in findings:
@@ -214,18 +220,20 @@ class FindingReplays:
                     jobs.append(job)
         return jobs
 
-    def _damaged(self, finding: Finding, problem: str, *, is_own: bool) -> None:
+    def _damaged(self, finding: TrackedBug, problem: str, *, is_own: bool) -> None:
         """Report a file of a finding that cannot be read, once."""
         if finding.id in (*self.by_finding, *self.foreign):
             return
         file = RunFolder(self.findings / finding.id).repro
-        self.entries.append(Entry(file, finding.id, Status.BAD_FILE, f"{problem}; {damage.REMEDY}", variant="finding"))
+        self.entries.append(
+            SuiteRun(file, finding.id, Status.BAD_FILE, f"{problem}; {damage.REMEDY}", variant="finding")
+        )
         if is_own:
             self.by_finding[finding.id] = Replayed(reason="a file of its replay cannot be read", is_unfit=True)
         else:
             self.foreign[finding.id] = "a file of its replay cannot be read"
 
-    def _renamed(self, finding: Finding, loaded: dict[int, Scenario]) -> dict[int, Scenario]:
+    def _renamed(self, finding: TrackedBug, loaded: dict[int, Scenario]) -> dict[int, Scenario]:
         """Return the entries of the scenario that the finding's own has been renamed to, and record that name."""
         file = RunFolder(self.findings / finding.id).repro
         story, origin = _story(file, finding), edits.origin_of(file)
@@ -234,7 +242,7 @@ class FindingReplays:
             storage.add_scenario(self.findings, finding.id, name)
         return {place: scenario for place, scenario in loaded.items() if scenario.name == name}
 
-    def _job(self, finding: Finding, own: dict[int, Scenario], shard: tuple[int, int]) -> _Job | None:
+    def _job(self, finding: TrackedBug, own: dict[int, Scenario], shard: tuple[int, int]) -> _Job | None:
         """Return the replay of a finding on one of its `own` scenarios; None if that is left to another shard."""
         file = RunFolder(self.findings / finding.id).repro
         story = _story(file, finding)
@@ -263,7 +271,7 @@ class FindingReplays:
             return Replayed(reason=_NO_TIME)
         # A regression test has nothing to prove.
         once = job.finding.gone or (bool(edit) and job.finding.is_closed)
-        evidence = Evidence() if edit else job.evidence
+        evidence = ReplayCounts() if edit else job.evidence
         ran = self._ran(job, story, until, workers, once=once, evidence=evidence, risk=Risk.NIGHTLY)
         replay = ran.replay
         if replay.stopped and replay.clean and not replay.doubt:
@@ -276,7 +284,7 @@ class FindingReplays:
         story = job.followed.scenario
         if story is None or job.followed.edit or not (decision.varies(story) or decision.is_search(story)):
             return Replayed()
-        tried = replay_record.evidence(job.finding.record, replay_record.story_id(job.story), Evidence())
+        tried = replay_record.evidence(job.finding.record, replay_record.story_id(job.story), ReplayCounts())
         # Before its first run, the chances of a replay are those of the scenario that found the bug.
         times = SAMPLE - (job.evidence.chances if tried.chances else job.evidence.failures)
         if times <= 0 or not self._fits(job, story, until):
@@ -299,7 +307,7 @@ class FindingReplays:
             replay = _repeated(replay, run)
         return _Ran(replay, time.monotonic() - began_s)
 
-    def _unfixed(self, finding: Finding) -> list[Finding]:
+    def _unfixed(self, finding: TrackedBug) -> list[TrackedBug]:
         """Return the open findings of a finding's lock."""
         unfixed = (known for known in storage.load(self.findings) if not known.is_closed)
         return [known for known in unfixed if known.signature.library == finding.signature.library]
@@ -311,7 +319,7 @@ class FindingReplays:
         explained = _claims(of_lock)
         self.interrupted |= replay.signal is not None or replay.stopped == Gap(Kind.INCOMPLETE, "interrupted")
 
-        def as_entry(outcome: Outcome) -> Entry:
+        def as_entry(outcome: Outcome) -> SuiteRun:
             entry = entry_of(job.file, outcome, ran.seconds)
             run = {**entry.run, REPLAY: finding.id, CONFIRMED: sorted(other_symptoms.confirmed(replay))}
             results = {**(entry.results or {}), "run": run}
@@ -327,7 +335,7 @@ class FindingReplays:
             return Replayed(reason="its replay ran on another lock")
         return self._judged(job, replay, last, [known for known in of_lock if known.id != finding.id])
 
-    def _judged(self, job: _Job, replay: replays.Replay, last: Sighting, others: Sequence[Finding]) -> Replayed:
+    def _judged(self, job: _Job, replay: replays.Replay, last: Sighting, others: Sequence[TrackedBug]) -> Replayed:
         finding, edit = job.finding, job.followed.edit or replay.withdrawn
         # Cases that replace the example's own can fail for any reason, so their failures are filed like a test's.
         failures = 0 if replay.conclusion else replay.seen
@@ -352,21 +360,21 @@ class FindingReplays:
             return Replayed(last, passed=True, is_unfit=is_unfit, proof=replay.proof)
         return Replayed(last, bool(failures), reason=_reason(replay), is_unfit=is_unfit)
 
-    def _doubt(self, entry: Entry, claim: str) -> None:
+    def _doubt(self, entry: SuiteRun, claim: str) -> None:
         """Report a symptom that was seen once. If it could fail the suite, that is left without a verdict."""
         message = f"violated {vocabulary.check(claim)} in one run, which a slow machine may explain: {entry.folder}"
         if self.only_safety:
             self.console.print(tables.row("warning", f"the {entry.variant} {message}"), soft_wrap=True)
         else:
-            self.entries.append(Entry(entry.file, entry.name, Status.UNKNOWN, message, variant=entry.variant))
+            self.entries.append(SuiteRun(entry.file, entry.name, Status.UNKNOWN, message, variant=entry.variant))
 
 
-def passed(replay: replays.Replay, open_findings: Sequence[Finding] = ()) -> bool:
+def passed(replay: replays.Replay, open_findings: Sequence[TrackedBug] = ()) -> bool:
     """Return whether the replay has had enough clean runs, and they tell of a fix."""
-    return replay.result is replays.Result.NOT_REPRODUCED and _is_telling(replay, open_findings)
+    return replay.result is replays.Reproduction.NOT_REPRODUCED and _is_telling(replay, open_findings)
 
 
-def _is_telling(replay: replays.Replay, open_findings: Sequence[Finding]) -> bool:
+def _is_telling(replay: replays.Replay, open_findings: Sequence[TrackedBug]) -> bool:
     """Return whether clean runs are evidence: no unknown bug showed, and the lock still promises what this violates.
 
     Other `open_findings` may show in them, at other checks. One that shows in every run would otherwise block each fix.
@@ -388,16 +396,16 @@ def _limits(replay: replays.Replay) -> list[str]:
 def _reason(replay: replays.Replay) -> str:
     if limits := _limits(replay):
         return f"now a known limit ({', '.join(limits)})"
-    if replay.result is replays.Result.DID_NOT_HAPPEN and not replay.conclusion:
+    if replay.result is replays.Reproduction.DID_NOT_HAPPEN and not replay.conclusion:
         return replay.reason
     return f"its replay is {replay.describe()}"
 
 
-def _claims(findings: Sequence[Finding]) -> set[str]:
+def _claims(findings: Sequence[TrackedBug]) -> set[str]:
     return {claim for finding in findings for claim in finding.claims}
 
 
-def _story(file: Path, finding: Finding) -> Scenario:
+def _story(file: Path, finding: TrackedBug) -> Scenario:
     """Return a finding's stored replay, with the bug that it looks for. Raises ScenarioError."""
     story = scenarios.read(file)
     return replace(story, reproduces=replays.wanted(story, finding.entry) or Reproduces())
@@ -414,7 +422,7 @@ def _repeated(replay: replays.Replay, run: Callable[..., replays.Replay]) -> rep
     return replace(replay, trials=(*replay.trials, *again.trials), stopped=again.stopped)
 
 
-def _turn(finding: Finding) -> tuple[str, bool, bool]:
+def _turn(finding: TrackedBug) -> tuple[str, bool, bool]:
     """Return a sort key: first the findings that have waited longest, and last the races, which take many runs."""
     is_race = not finding.gone and any(tally.has_bug and tally.failures < tally.chances for tally in finding.record)
     return max((night.time for night in finding.nights if night.replayed), default=""), is_race, finding.gone

@@ -18,7 +18,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import escape_controls
 from fencepost.findings import accepted, damage, storage
 from fencepost.findings.accepted import Accepted
-from fencepost.findings.finding import Finding, State
+from fencepost.findings.finding import State, TrackedBug
 from fencepost.findings.sightings import Replayed
 from fencepost.gates.suites import acceptances, sanity_checks
 from fencepost.gates.suites.acceptances import Acceptance, Condition
@@ -27,8 +27,8 @@ from fencepost.gates.suites.leads import Lead, brief
 from fencepost.gates.suites.summary import Summary, violated
 from fencepost.gates.suites.unfinished_runs import Unfinished
 from fencepost.results.bugs.signature import Signature
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import Scenario, ScenarioError, read
 
 
@@ -39,10 +39,10 @@ class SuiteFindings:
     `known` has every finding for which the suite ran a scenario that has shown it, now or earlier. `notes` name the
     narrower IDs of each ID from an earlier release that is still in use, and the findings that were part of one.
     `leads` are those of the findings that the suite showed, and `filed` has each run's findings, by its position,
-    each with its `Entry.known`.
+    each with its `SuiteRun.known`.
     """
 
-    known: Sequence[Finding]
+    known: Sequence[TrackedBug]
     accepted: frozenset[str]
     #: Why the findings could not be stored.
     problem: str | None = None
@@ -51,26 +51,26 @@ class SuiteFindings:
     filed: Mapping[int, Mapping[str, str | None]] = field(default_factory=dict)
     replays: Mapping[str, Replayed] = field(default_factory=dict)
     #: The store's other findings, each with the reason why the suite run says nothing about it.
-    unchecked: Sequence[tuple[Finding, str]] = ()
+    unchecked: Sequence[tuple[TrackedBug, str]] = ()
     acceptances: Sequence[Acceptance] = ()
     #: The killed suite runs that this one has taken over.
     unfinished: Sequence[Unfinished] = ()
 
-    def state(self, finding: Finding) -> State:
+    def state(self, finding: TrackedBug) -> State:
         return State.ACCEPTED if finding.id in self.accepted else finding.state
 
     @property
-    def new(self) -> list[Finding]:
+    def new(self) -> list[TrackedBug]:
         return [finding for finding in self.known if self.state(finding) is State.NEW]
 
     @property
-    def listed(self) -> list[Finding]:
+    def listed(self) -> list[TrackedBug]:
         """The findings by state (in the order of `State`), and then the worst first."""
         order = list(State)
         return sorted(self.known, key=lambda one: (order.index(self.state(one)), worst_first(one.shown.claim)))
 
     @property
-    def fixed(self) -> list[Finding]:
+    def fixed(self) -> list[TrackedBug]:
         """The findings that this suite run has resolved."""
         return [bug for bug in self.known if bug.gone and not replace(bug, nights=bug.nights[:-1]).gone]
 
@@ -132,7 +132,7 @@ class SuiteFindings:
         if still_fixed:
             yield "Still fixed", ", ".join(still_fixed)
 
-    def _doubt(self, finding: Finding) -> str:
+    def _doubt(self, finding: TrackedBug) -> str:
         """Return why the replay of a finding that did not show is no proof of a fix; empty if it is one."""
         replay = self.replays.get(finding.id)
         if replay is None or finding.nights[-1].seen:
@@ -141,7 +141,7 @@ class SuiteFindings:
             return "its replay passed, but this code has shown the bug"
         return escape_controls(replay.reason.partition("\n")[0])
 
-    def runs(self, summary: Summary) -> list[tuple[Entry, list[Lead]]]:
+    def runs(self, summary: Summary) -> list[tuple[SuiteRun, list[Lead]]]:
         """Return the suite's entries with their findings. A test is listed once for each, as a run would be."""
         rows = []
         for place, entry in enumerate(summary.entries):
@@ -185,7 +185,7 @@ class SuiteFindings:
 
 def conclude(
     name: str,
-    entries: Sequence[Entry],
+    entries: Sequence[SuiteRun],
     findings: Path,
     decided: Mapping[str, Accepted],
     journal: str,
@@ -220,7 +220,7 @@ def conclude(
     unchecked = [(one, (foreign or {}).get(one.id, late)) for one in stored if one.id not in update.counted]
     found = replace(found, acceptances=listed, unchecked=unchecked)
     for file in damage.without_record(findings) if update.problem is None else ():
-        entries.append(Entry(file, file.parent.name, Status.BAD_FILE, f"{file}: is missing; {damage.REMEDY}"))
+        entries.append(SuiteRun(file, file.parent.name, Status.BAD_FILE, f"{file}: is missing; {damage.REMEDY}"))
 
     def is_known(shown: storage.Shown) -> bool:
         finding = update.known[shown.finding]
@@ -248,8 +248,8 @@ def conclude(
 
 
 def _with_recovered(
-    entries: Sequence[Entry], update: storage.Update, findings: Path, replays: Mapping[str, Replayed]
-) -> list[Entry]:
+    entries: Sequence[SuiteRun], update: storage.Update, findings: Path, replays: Mapping[str, Replayed]
+) -> list[SuiteRun]:
     """Return the entries with one for each finding with an ID that none shows, and add those to `update.shown`."""
     entries = list(entries)
     for finding in (update.known[name] for name in update.recovered):
@@ -257,13 +257,13 @@ def _with_recovered(
             storage.Shown(finding.id, finding.claim_of(bug_id), bug_id) for bug_id in update.recovered[finding.id]
         ]
         repro = RunFolder(findings / finding.id).repro
-        entry = Entry(repro, finding.scenarios[0], Status.VIOLATION, finding.headline, variant="unfinished run")
+        entry = SuiteRun(repro, finding.scenarios[0], Status.VIOLATION, finding.headline, variant="unfinished run")
         replay = replays.get(finding.id, Replayed())
         entries.append(replace(replay.run.entry, status=entry.status) if replay.reproduced and replay.run else entry)
     return entries
 
 
-def _with_leads(found: SuiteFindings, entries: Sequence[Entry], findings: Path) -> SuiteFindings:
+def _with_leads(found: SuiteFindings, entries: Sequence[SuiteRun], findings: Path) -> SuiteFindings:
     """Return the findings with a lead for each that the suite has shown. Those that fail it or are new are urgent."""
     failing = {name for of_run in found.filed.values() for name, known in of_run.items() if not known}
     leads = []
@@ -274,7 +274,7 @@ def _with_leads(found: SuiteFindings, entries: Sequence[Entry], findings: Path) 
     return replace(found, leads=leads)
 
 
-def _problems(update: storage.Update, entries: Sequence[Entry]) -> tuple[str, ...]:
+def _problems(update: storage.Update, entries: Sequence[SuiteRun]) -> tuple[str, ...]:
     """Return the worst claim of each finding that the suite has shown, and the claims of runs without a finding."""
     claims: defaultdict[str, list[str]] = defaultdict(list)
     for shown in update.shown.values():
@@ -285,13 +285,15 @@ def _problems(update: storage.Update, entries: Sequence[Entry]) -> tuple[str, ..
     return *problems, *(claim for entry in unfiled for claim in violated(entry))
 
 
-def _notes_on_ids(update: storage.Update, known: Sequence[Finding], decided: Mapping[str, Accepted]) -> tuple[str, ...]:
+def _notes_on_ids(
+    update: storage.Update, known: Sequence[TrackedBug], decided: Mapping[str, Accepted]
+) -> tuple[str, ...]:
     matched = accepted.matched(list(update.known.values()), decided)
     split = ((name, old) for name, ids in update.once_part_of.items() for old in sorted(ids & decided.keys()))
     return *_notes(known, matched), *(accepted.split_off(name, old) for name, old in split if name not in matched)
 
 
-def _notes(findings: Sequence[Finding], entries: Mapping[str, Accepted]) -> Iterator[str]:
+def _notes(findings: Sequence[TrackedBug], entries: Mapping[str, Accepted]) -> Iterator[str]:
     """Yield a note for each broad ID that accepts a finding, or that a stored finding with several causes has."""
     causes: defaultdict[str, list[Signature]] = defaultdict(list)
     for finding in (one for one in findings if one.nights[-1].seen):

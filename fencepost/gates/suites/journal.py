@@ -23,8 +23,8 @@ from fencepost.gates.suites.planning import Job
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
 from fencepost.results.stored_results import read_content, read_ending
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import last_suite, layout
 
 logger = logging.getLogger(__name__)
@@ -43,7 +43,7 @@ class FinishedRun:
     number: int
     place: int
     at_s: float
-    entry: Entry
+    entry: SuiteRun
 
 
 class Journal:
@@ -100,7 +100,7 @@ class Journal:
         journal._write({"harness": str(Harness.this())})
         return journal
 
-    def add(self, job: Job, at_s: float, entry: Entry) -> None:
+    def add(self, job: Job, at_s: float, entry: SuiteRun) -> None:
         known = {
             "file": str(entry.file),
             "scenario": entry.name,
@@ -215,9 +215,9 @@ def _lines(path: Path) -> list[dict[str, Any]]:
     return found
 
 
-def _entry(line: Mapping[str, Any], store: Path) -> Entry:
+def _entry(line: Mapping[str, Any], store: Path) -> SuiteRun:
     """Rebuild an entry from a journal line. Its run is looked up in `store`, which may have been moved."""
-    entry = Entry(
+    entry = SuiteRun(
         Path(line["file"]),
         line["scenario"],
         Status(line["status"]),

@@ -11,20 +11,20 @@ from checker import Verdict
 from fencepost.basics import command_hints
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import quoted
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.findings.sightings import commit_of
 from fencepost.results.bugs.signature import TEST_KINDS
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.stored_results import read_content
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.result_entry import SuiteRun
 
 
 @dataclass(frozen=True, slots=True)
 class Lead:
     """Where to start on a finding. It is `urgent` if it is new or fails the suite."""
 
-    finding: Finding
+    finding: TrackedBug
     urgent: bool
     since: str
     report: Path | None
@@ -32,7 +32,7 @@ class Lead:
     store: Path
 
     @staticmethod
-    def of(finding: Finding, findings: Path, runs: Sequence[RunFolder], *, urgent: bool) -> Lead:
+    def of(finding: TrackedBug, findings: Path, runs: Sequence[RunFolder], *, urgent: bool) -> Lead:
         """`findings` is the directory of all findings, and `runs` showed this one in this suite run."""
         stored = RunFolder(findings / finding.id)
         run = runs[0] if runs else stored
@@ -54,21 +54,21 @@ class Lead:
         return entry.shown_with(replay=bug_entry.replay_command(finding.id if by_id else str(self.repro), self.store))
 
 
-def brief(finding: Finding) -> str:
+def brief(finding: TrackedBug) -> str:
     """Return a few words that tell a finding from the others, with its ID."""
     entry = finding.shown
     detail = entry.where[0] if entry.where else entry.when or finding.signature.situation
     return f"{entry.name} ({finding.id}): {detail}"
 
 
-def abridged(entry: Entry, leads: Sequence[Lead]) -> Entry:
+def abridged(entry: SuiteRun, leads: Sequence[Lead]) -> SuiteRun:
     """Return a run for a table, where it only names its findings."""
     names = (f"{lead.finding.shown.name} ({lead.finding.id})" for lead in leads)
     release = entry.message.partition(": ")[0] + ": " if entry.message.startswith(("server ", "with ")) else ""
     return replace(entry, message=release + ", ".join(names)) if leads else entry
 
 
-def _since(finding: Finding, run: RunFolder) -> str:
+def _since(finding: TrackedBug, run: RunFolder) -> str:
     """Return the commit at which the finding last appeared, and the last one that passed, as far as they are known."""
     judged = [night for night in finding.nights if night.runs]
     streak = list(takewhile(lambda night: night.seen, reversed(judged)))
@@ -80,7 +80,7 @@ def _since(finding: Finding, run: RunFolder) -> str:
     return f"{first}; last passed at {passed}" if passed and passed != first else first
 
 
-def _last_passed(finding: Finding, run: RunFolder) -> str | None:
+def _last_passed(finding: TrackedBug, run: RunFolder) -> str | None:
     """Return the commit of the store's last valid run of the same kind, from before the finding's first commit."""
     for path in sorted(run.path.parent.iterdir(), reverse=True):
         other = RunFolder(path)

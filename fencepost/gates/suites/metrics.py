@@ -10,7 +10,7 @@ from prometheus_client.openmetrics.exposition import generate_latest
 from fencepost.findings.finding import State
 from fencepost.gates.suites.findings_update import SuiteFindings
 from fencepost.gates.suites.summary import Summary
-from fencepost.runs.results.outcome import Status
+from fencepost.runs.analysis.outcome import Status
 
 
 def page(summary: Summary, found: SuiteFindings) -> str:

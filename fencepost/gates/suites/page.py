@@ -22,7 +22,7 @@ from fencepost.output import summary as output
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import last_suite
 from fencepost.scenario import suite_file
 
@@ -61,7 +61,7 @@ def summary_of(
     )
 
 
-def _run(group: str, entry: Entry, leads: Sequence[Lead]) -> Result:
+def _run(group: str, entry: SuiteRun, leads: Sequence[Lead]) -> Result:
     run = result_of(abridged(entry, leads))
     seed = entry.run.get("seed")
     details = ", ".join(filter(None, (entry.variant, None if seed is None else f"seed {seed}")))
@@ -86,7 +86,7 @@ def _word(text: str) -> str:
     return text.replace(".", "-")  # Jenkins reads a dot as a package
 
 
-def _counts(entries: Sequence[Entry]) -> Iterator[str]:
+def _counts(entries: Sequence[SuiteRun]) -> Iterator[str]:
     """Yield what the suite has run, the most important first."""
     tests = entry_tests.tests_of(entries)
     ran, left_out = entry_tests.case_counts(entries)

@@ -24,9 +24,9 @@ from fencepost.campaigns.locktest.checkpoints import FileBugs, Filed
 from fencepost.campaigns.locktest.planning import time_needed
 from fencepost.gates.suites.entry_runner import run_entry
 from fencepost.gates.suites.planning import Job
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.event_loop import DaemonThreadExecutor
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.store.disk_space import DiskFullError
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
@@ -36,7 +36,7 @@ from fencepost.workers.local import LocalWorkers
 from fencepost.workers.remote.sessions import DaskWorkers
 from fencepost.workers.worker_pools import Dask, DaskPool, Engine, EngineError
 
-Ended = Callable[[Job, Entry], None]
+Ended = Callable[[Job, SuiteRun], None]
 #: Receives the seconds that a running test needs, if it expects not to have them.
 LacksTime = Callable[[Job, float], None]
 
@@ -104,7 +104,7 @@ class _Runs:
         #: Whether no further job may start.
         self.stopped = False
 
-    def submit(self, threads: Executor, job: Job) -> Future[Entry]:
+    def submit(self, threads: Executor, job: Job) -> Future[SuiteRun]:
         try:
             scenario = job.entry.load()
             return threads.submit(self._run, job, scenario, self._workers(scenario))
@@ -120,7 +120,7 @@ class _Runs:
             self._by_project[key] = DaskWorkers(self._pool, scenario, self._store)
         return self._by_project[key]
 
-    def _run(self, job: Job, scenario: Scenario, workers: Workers) -> Entry:
+    def _run(self, job: Job, scenario: Scenario, workers: Workers) -> SuiteRun:
         began_s = time.monotonic()
         work = partial(_work, job, self._store, self._file_bugs)
         for _ in range(ATTEMPTS_MAX):
@@ -151,11 +151,11 @@ def _described(problem: Exception) -> str:
     return str(problem) if isinstance(problem, EngineError | UserError) else f"{type(problem).__name__}: {problem}"
 
 
-def _without_run(job: Job, status: Status, message: str) -> Entry:
-    return Entry(job.entry.file, job.entry.name, status, message)
+def _without_run(job: Job, status: Status, message: str) -> SuiteRun:
+    return SuiteRun(job.entry.file, job.entry.name, status, message)
 
 
-def _work(job: Job, store: Path, file_bugs: FileBugs | None, scenario: Scenario, link: Link) -> Entry:
+def _work(job: Job, store: Path, file_bugs: FileBugs | None, scenario: Scenario, link: Link) -> SuiteRun:
     """Run a job in its worker. Output goes only to the run's log."""
 
     def runs() -> Iterator[Path]:

@@ -26,8 +26,8 @@ from fencepost.gates.suites.parallel_runs import WAITING_PER_CORE
 from fencepost.gates.suites.planning import GeneratedEntry as GeneratedEntry
 from fencepost.gates.suites.planning import Job
 from fencepost.results.stored_results import results_of
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import Scenario
 from fencepost.workers.worker_pools import Processes
 
@@ -81,7 +81,7 @@ class Search:
         """Run `jobs` scenarios in parallel, passing each result and its run directory to `on_result`."""
         began = time.monotonic()
 
-        def ended(job: Job, entry: Entry) -> None:
+        def ended(job: Job, entry: SuiteRun) -> None:
             on_result(self.add(job, entry), entry.folder)
 
         self.tally.interrupted = parallel_runs.run(
@@ -90,14 +90,14 @@ class Search:
         self.tally.seconds = time.monotonic() - began
         return self.tally
 
-    def add(self, job: Job, entry: Entry) -> JobResult:
+    def add(self, job: Job, entry: SuiteRun) -> JobResult:
         """Count a finished run."""
         self._durations_s.append(entry.seconds)
         ran = _ran(job, entry)
         self.tally.add(ran, twice=False, confirmed=bool(ran.violated) and self._is_confirmed(job, entry))
         return ran
 
-    def _is_confirmed(self, job: Job, entry: Entry) -> bool:
+    def _is_confirmed(self, job: Job, entry: SuiteRun) -> bool:
         """Return whether a run's violation is a failure by the rules of every search. If not, plan its repeat."""
         assert entry.folder is not None
         scenario, folder, log = job.entry.load(), RunFolder(entry.folder), self._logs[entry.name]
@@ -113,7 +113,7 @@ class Search:
         return confirmed
 
 
-def _ran(job: Job, entry: Entry) -> JobResult:
+def _ran(job: Job, entry: SuiteRun) -> JobResult:
     results = results_of(entry.results)
     verdict = str(Verdict.worst(claim.verdict for name, claim in results.claims.items() if name != COVERAGE))
     gaps = RunGaps.of(entry.name, entry.results) if results.claims else None

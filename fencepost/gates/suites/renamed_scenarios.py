@@ -8,12 +8,12 @@ from __future__ import annotations
 from pathlib import Path
 
 from fencepost.campaigns.replays import edits
-from fencepost.findings.finding import Finding
+from fencepost.findings.finding import TrackedBug
 from fencepost.results.bugs.signature import TEST_KINDS
 from fencepost.scenario import Scenario
 
 
-def is_successor(current: Scenario, finding: Finding, story: Scenario, origin: Scenario | None, suite: str) -> bool:
+def is_successor(current: Scenario, finding: TrackedBug, story: Scenario, origin: Scenario | None, suite: str) -> bool:
     """Return whether the suite's scenario `current` is the one that found a finding, whose replay is `story`."""
     if _lock(current) != _lock(origin or story):
         return False

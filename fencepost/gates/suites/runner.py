@@ -22,10 +22,10 @@ from fencepost.gates.suites.entry_runner import run_entry
 from fencepost.gates.suites.journal import Journal
 from fencepost.gates.suites.planning import Job, Plan
 from fencepost.gates.suites.short_budget import ShortBudget
+from fencepost.runs.analysis import tables
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results import tables
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.store import disk_space
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.workers.worker_pools import Engine, Processes
@@ -41,7 +41,7 @@ def run(
     *,
     filing: EarlyFiling | None = None,
     verbose: bool = False,
-) -> list[Entry]:
+) -> list[SuiteRun]:
     """Run the suite's plan, and return one result entry per planned run. Raises EngineError.
 
     The entries include runs that finished before a resume and runs that never started. `jobs` is the number of parallel
@@ -59,7 +59,7 @@ def run(
     budget.check_plan(spent_s())
     new_bugs = NewBugs()
 
-    def ended(job: Job, entry: Entry) -> None:
+    def ended(job: Job, entry: SuiteRun) -> None:
         plan.took(job, entry.seconds)
         if (test := entry_tests.test_of(entry)) is not None:
             plan.tested(job.place, test)
@@ -77,7 +77,7 @@ def run(
             journal.shortage = f"the disk of {store} is full; free some space, then use --resume"
             raise disk_space.DiskFullError(journal.shortage)
 
-    def report(job: Job, entry: Entry) -> None:
+    def report(job: Job, entry: SuiteRun) -> None:
         try:
             ended(job, entry)
         finally:
@@ -101,12 +101,12 @@ def run(
     return [*entries, *_not_run(plan, interrupted=interrupted)]
 
 
-def _not_run(plan: Plan, *, interrupted: bool) -> Iterator[Entry]:
+def _not_run(plan: Plan, *, interrupted: bool) -> Iterator[SuiteRun]:
     for place, one, needs_s in plan.missed():
         late = f"the time budget ran out before this scenario ran; it needs at least {needs_s:.0f} s"
         why = "the suite was interrupted before this scenario ran" if interrupted else late
         variant = ", ".join(filter(None, (plan.variant(place), None if one.seed is None else f"seed {one.seed}")))
-        yield Entry(one.file, one.name, Status.NOT_RUN, why, variant=variant)
+        yield SuiteRun(one.file, one.name, Status.NOT_RUN, why, variant=variant)
 
 
 def _run_aloud(
@@ -123,7 +123,7 @@ def _run_sequentially(
     run_one: Callable[[SuiteEntry], Outcome],
     console: Console,
     spent_s: Callable[[], float],
-    ended: Callable[[Job, Entry], None],
+    ended: Callable[[Job, SuiteRun], None],
     budget: ShortBudget,
 ) -> bool:
     """Run the jobs one at a time. Return whether the suite ended early."""

@@ -16,15 +16,15 @@ from cluster.plurals import counted
 from fencepost.gates.suites import entry_tests
 from fencepost.gates.suites.summary import claims_with, violated
 from fencepost.results.of_run import below_floor
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 
-#: `Entry.known` of a run that passes only because the suite fails on safety alone.
+#: `SuiteRun.known` of a run that passes only because the suite fails on safety alone.
 AVAILABILITY_ONLY = "of availability only"
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.UNMET, Status.COVERAGE})
 
 
-def problems(entries: Sequence[Entry]) -> Iterator[str]:
+def problems(entries: Sequence[SuiteRun]) -> Iterator[str]:
     """Yield each reason not to trust the suite's result."""
     if not any(entry.status in _VERDICTS for entry in entries):
         yield "no run reached a verdict"
@@ -47,14 +47,14 @@ def problems(entries: Sequence[Entry]) -> Iterator[str]:
             yield f"{entry.name}: {reason}"
 
 
-def safety_only(entry: Entry) -> Entry:
+def safety_only(entry: SuiteRun) -> SuiteRun:
     """Return the entry, marked so that it does not fail the suite if it violates no safety claim."""
     claims = violated(entry)
     harmless = entry.status is Status.VIOLATION and claims and not any(map(is_safety, claims))
     return replace(entry, known=entry.known or AVAILABILITY_ONLY) if harmless else entry
 
 
-def _gaps(entry: Entry) -> Iterator[str]:
+def _gaps(entry: SuiteRun) -> Iterator[str]:
     """Yield the reasons why a run whose violations are tolerated would not have passed without them either."""
     if entry_tests.is_test(entry):
         yield from entry_tests.gaps(entry)

@@ -21,9 +21,9 @@ from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
 from fencepost.results.stored_results import results_of
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.provenance import containers
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
 
 INTERRUPTED = "the suite was interrupted"
 #: The statuses of runs that did not test what they should, and how to say so.
@@ -45,7 +45,7 @@ class Summary:
     """
 
     name: str
-    entries: tuple[Entry, ...] = ()
+    entries: tuple[SuiteRun, ...] = ()
     distrust: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
     interrupted: bool = False
@@ -140,7 +140,7 @@ class Summary:
         }
 
 
-def result_of(entry: Entry) -> Result:
+def result_of(entry: SuiteRun) -> Result:
     """Return a run as a child of its suite, for which its status counts: a planted bug that shows is a pass."""
     own = _own_result(entry)
     message = entry.message
@@ -160,17 +160,17 @@ def result_of(entry: Entry) -> Result:
     return replace(result, bugs=bugs, gaps=gaps, chances=own.chances, message=message)
 
 
-def _own_result(entry: Entry) -> Result:
+def _own_result(entry: SuiteRun) -> Result:
     test = entry_tests.test_of(entry)
     return of_run.result_of(results_of(entry.results)) if test is None else of_test.result_of(test)
 
 
-def violated(entry: Entry) -> list[str]:
+def violated(entry: SuiteRun) -> list[str]:
     """Return the claims that a run or a test violated."""
     return list(dict.fromkeys(bug.claim for bug in _own_result(entry).all_bugs))
 
 
-def claims_with(entries: Iterable[Entry], *verdicts: Verdict) -> Iterator[str]:
+def claims_with(entries: Iterable[SuiteRun], *verdicts: Verdict) -> Iterator[str]:
     """Yield the safety claims that got one of the verdicts in a run."""
     for entry in entries:
         for name, claim in results_of(entry.results).claims.items():

@@ -22,10 +22,10 @@ from fencepost.gates.suites import journal
 from fencepost.gates.suites.early_filing import EarlyFiling
 from fencepost.gates.suites.entry_runner import entry_of
 from fencepost.results.stored_results import read_ending
-from fencepost.runs.results import repro_file
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
-from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.runs.analysis import repro_file
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
+from fencepost.runs.analysis.stored_run import RunState, StoredRun
 from fencepost.scenario import ScenarioError
 
 
@@ -93,7 +93,7 @@ def _is_early_copy(copy: Path, test: Path) -> bool:
     return is_pair and journal.COPY not in read_ending(RunFolder(copy))
 
 
-def _entry(run: StoredRun) -> Entry | None:
+def _entry(run: StoredRun) -> SuiteRun | None:
     """Return the entry of a run with stored results, or with a history that shows a violation; otherwise None."""
     folder = run.folder
     if run.results is not None:

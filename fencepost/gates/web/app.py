@@ -29,14 +29,14 @@ from fencepost.basics.terminal_escaping import quoted
 from fencepost.findings import accepted
 from fencepost.findings import storage as findings
 from fencepost.findings.accepted import Accepted
-from fencepost.findings.finding import Finding, State
+from fencepost.findings.finding import State, TrackedBug
 from fencepost.gates.suites import comparison, journal
 from fencepost.gates.web.live import Progress, progress
 from fencepost.gates.web.recovery_trends import recoveries
 from fencepost.gates.web.runs import Runs
 from fencepost.output import report
 from fencepost.results.entries import node_logs
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.store.index import Run
 
 #: Runs on a page, and suite runs in a finding's chart.
@@ -216,11 +216,11 @@ class Pages:
     def _in_progress(self) -> list[Progress]:
         return [progress(run, RunFolder(self._store / run.folder)) for run in self._runs.in_progress()]
 
-    def _states(self, known: Sequence[Finding]) -> dict[str, State]:
+    def _states(self, known: Sequence[TrackedBug]) -> dict[str, State]:
         tolerated = accepted.of(known, self._decided, datetime.now(UTC).date())
         return {one.id: State.ACCEPTED if one.id in tolerated else one.state for one in known}
 
-    def _finding(self, request: Request) -> Finding:
+    def _finding(self, request: Request) -> TrackedBug:
         name = request.path_params["name"]
         found = next((one for one in findings.load(self._findings) if one.id == name), None)
         if found is None:
@@ -258,7 +258,7 @@ def _values(run: Run, name: str) -> tuple[str | None, ...]:
     return (run.label, run.version, run.server) if name == "version" else (getattr(run, name),)
 
 
-def _was_good(run: Run, one: Finding) -> bool:
+def _was_good(run: Run, one: TrackedBug) -> bool:
     """Return whether `run` is a valid run of one of the finding's scenarios, from before the finding was first seen."""
     return run.verdict == "valid" and run.scenario in one.scenarios and run.time < one.first.time.replace(":", "-")
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
 from fencepost.basics.run_folder import RunFolder
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.store.index import Run
 from fencepost.scenario.reader import read_if_intact
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from fencepost.basics.run_folder import RunFolder
-from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.runs.analysis.stored_run import RunState, StoredRun
 from fencepost.runs.store import index
 from fencepost.runs.store.index import Run
 

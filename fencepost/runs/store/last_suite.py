@@ -26,7 +26,7 @@ class _Record(msgspec.Struct, frozen=True):
     latest: str | None
 
 
-class SuiteRun(NamedTuple):
+class LastSuite(NamedTuple):
     """`bugs` has a directory for each bug, the worst first, and `gaps` says why the suite may have missed one."""
 
     folder: RunFolder
@@ -41,7 +41,7 @@ def write(folder: RunFolder, bugs: Iterable[Path], gaps: Iterable[str]) -> None:
     write_json(folder.path / FILE, msgspec.to_builtins(record))
 
 
-def read(store: Path) -> SuiteRun | None:
+def read(store: Path) -> LastSuite | None:
     """Return the newest finished suite run of a store; None if there is none, or another run has begun since."""
     try:
         files = store.glob(f"suites/*/*/{FILE}")
@@ -53,7 +53,7 @@ def read(store: Path) -> SuiteRun | None:
         return None
     if _latest(store) not in (None, record.latest):  # an archive of a store has no link
         return None
-    return SuiteRun(RunFolder(file.parent), tuple(store / bug for bug in record.bugs), record.gaps)
+    return LastSuite(RunFolder(file.parent), tuple(store / bug for bug in record.bugs), record.gaps)
 
 
 def gaps(folder: Path) -> tuple[str, ...]:
@@ -64,3 +64,6 @@ def gaps(folder: Path) -> tuple[str, ...]:
 def _latest(store: Path) -> str | None:
     link = store / "latest"
     return str(link.readlink()) if link.is_symlink() else None
+
+
+SuiteRun = LastSuite  # its released name

@@ -18,8 +18,8 @@ import checker
 from checker.history import Event
 from checker.severity import is_safety
 from cluster.systems.base import System
-from fencepost.runs.results import judging
-from fencepost.runs.results.record import Rules
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.record import Rules
 from fencepost.runs.stories.narrator import Record
 from fencepost.scenario import Scenario, adapters, story
 

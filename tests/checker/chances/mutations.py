@@ -11,8 +11,8 @@ from checker.chance_counts import ONE_HOLDER, TOKENS
 from checker.chances.counting import CLAIMS, Counting
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import LOST
-from fencepost.runs.results import judging
-from fencepost.runs.results.record import Rules
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.record import Rules
 
 UNUSED = 10**15
 

@@ -12,9 +12,9 @@ from checker.promises import EVERYTHING
 from fencepost.basics.atomic_files import write_json
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
-from fencepost.runs.results import judging
-from fencepost.runs.results.record import Rules
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.record import Rules
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import load
 from tests.checker import script
 from tests.checker.chances import mutations

@@ -6,8 +6,8 @@ import checker
 from checker import Options, Plan, Promises
 from checker.run_warnings import is_hung
 from cluster.wire.log import Record
-from fencepost.runs.results.judging import judge
-from fencepost.runs.results.record import Rules
+from fencepost.runs.analysis.judging import judge
+from fencepost.runs.analysis.record import Rules
 from tests.checker import script
 
 MS = 10**6

@@ -14,9 +14,9 @@ from checker.faults.known_limits import CLOSED, FAILOVER, LIMITS, POWER_LOSS, SE
 from cluster.wire import log
 from fencepost.basics.run_folder import RunFolder
 from fencepost.output.console.verdicts import news
-from fencepost.runs.results import judging
-from fencepost.runs.results.record import Rules
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.record import Rules
+from fencepost.runs.analysis.stored_run import StoredRun
 from tests.checker import script
 from tests.checker.claims.timed_lines import LEADER, RENEWED, acquire, apart, check, fault, outcome, release
 from tests.fencepost.typed import written

@@ -62,12 +62,12 @@ class RealCluster:
     def kill(self, node: str) -> None:
         self.processes[node].kill()
         self.processes[node].wait()
-        self.clock.right()
+        self.clock.restore()
 
     def _stays(self, led: bool) -> bool:
         """Whether a leader was seen when time passed slowly already: before, an election may have been under way."""
         slow = self.clock.setting.rate == SLOWLY
-        self.clock.turn(0, SLOWLY if led else 1.0)
+        self.clock.shift(0, SLOWLY if led else 1.0)
         return led and slow
 
     async def client(self, node: str, timeout_s: float = PATIENCE_S) -> Client:

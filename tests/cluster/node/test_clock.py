@@ -36,14 +36,14 @@ def test_a_clock_that_nobody_turns_is_the_machines(tmp_path: Path) -> None:
     real, controlled, clock = pair(tmp_path)
     assert clock() == real.now
     real.now += 7 * S
-    assert clock() == real.now == controlled.says()
+    assert clock() == real.now == controlled.read()
 
 
 def test_a_jump_forward_is_for_good(tmp_path: Path) -> None:
     real, controlled, clock = pair(tmp_path)
-    controlled.turn(60 * S, 1.0)
+    controlled.shift(60 * S, 1.0)
     assert clock() == real.now + 60 * S
-    controlled.right()
+    controlled.restore()
     real.now += S
     assert clock() == real.now + 60 * S
 
@@ -51,7 +51,7 @@ def test_a_jump_forward_is_for_good(tmp_path: Path) -> None:
 def test_a_jump_back_stands_still_until_time_has_caught_up(tmp_path: Path) -> None:
     real, controlled, clock = pair(tmp_path)
     before = clock()
-    controlled.turn(-5 * S, 1.0)
+    controlled.shift(-5 * S, 1.0)
     real.now += 4 * S
     assert clock() == before
     real.now += 2 * S
@@ -61,10 +61,10 @@ def test_a_jump_back_stands_still_until_time_has_caught_up(tmp_path: Path) -> No
 def test_a_clock_that_is_put_right_stands_still_no_longer(tmp_path: Path) -> None:
     real, controlled, clock = pair(tmp_path)
     before = clock()
-    controlled.turn(-3600 * S, 1.0)
+    controlled.shift(-3600 * S, 1.0)
     real.now += S
     assert clock() == before
-    controlled.right()
+    controlled.restore()
     real.now += S
     assert clock() == before + S
 
@@ -72,13 +72,13 @@ def test_a_clock_that_is_put_right_stands_still_no_longer(tmp_path: Path) -> Non
 def test_a_rate_counts_from_when_it_was_set(tmp_path: Path) -> None:
     real, controlled, clock = pair(tmp_path)
     start = clock()
-    controlled.turn(0, 1.5)
+    controlled.shift(0, 1.5)
     real.now += 2 * S
     assert clock() == start + 3 * S
-    controlled.turn(0, 0.5)
+    controlled.shift(0, 0.5)
     real.now += 2 * S
     assert clock() == start + 4 * S
-    controlled.right()
+    controlled.restore()
     real.now += S
     assert clock() == start + 5 * S
 
@@ -91,7 +91,7 @@ def test_it_never_goes_back(tmp_path_factory: pytest.TempPathFactory, steps: lis
     real, controlled, clock = pair(tmp_path_factory.mktemp("clock"))
     last = clock()
     for step_ns, rate, pause_ns in steps:
-        controlled.turn(step_ns, rate)
+        controlled.shift(step_ns, rate)
         assert clock() >= last
         last = clock()
         real.now += pause_ns
@@ -139,7 +139,7 @@ def test_a_record_is_decoded_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
     monkeypatch.setattr(ClockState, "unpack", count)
     for rate in (1.0, 1.5):
-        controlled.turn(0, rate)
+        controlled.shift(0, rate)
         for _ in range(100):
             real.now += S
             clock()

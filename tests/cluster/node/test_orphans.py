@@ -67,7 +67,7 @@ async def test_no_lock_is_left_that_no_client_knows_of(three: RealCluster, kills
             mine = [reply.type for key, reply in got.items() if key.startswith(f"{turn}-{number}-")]
             assert home == leader or "info" not in mine
         watcher = await three.serving(next(node for node in three.ports if node != leader))
-        three.clock.right()  # a grant that nobody acknowledges ends by a time-out
+        three.clock.restore()  # a grant that nobody acknowledges ends by a time-out
         async with asyncio.timeout(PATIENCE_S):
             while await orphans(watcher, got):
                 await asyncio.sleep(0.1)

@@ -66,7 +66,7 @@ async def test_a_leader_that_is_left_alone_hands_over_to_nobody(tmp_path: Path) 
     """Its time stands still, so no time-out ends it."""
     with closing(RealCluster(tmp_path, 3)) as made:
         leader = await made.leader()
-        made.clock.turn(0, 1e-9)
+        made.clock.shift(0, 1e-9)
         for node in made.ports.keys() - {leader}:
             made.processes[node].kill()
             made.processes[node].wait()

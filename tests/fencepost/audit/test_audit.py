@@ -13,7 +13,7 @@ import pytest
 
 from fencepost.gates.audit import checksums, home_paths
 from fencepost.results.entries import bug_entry
-from fencepost.runs.results import node_evidence
+from fencepost.runs.analysis import node_evidence
 from tests.fencepost.audit.calm_scenario import CALM
 from tests.fencepost.typed import fencepost
 

@@ -13,8 +13,8 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.gates.audit.assessment import Assessment, AuditedRun
 from fencepost.gates.audit.fault_table import FaultTable
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import load
 from tests.checker import script
 from tests.checker.claims.timed_lines import LEADER, acquire, fault, release
@@ -44,7 +44,7 @@ def audited(folder, events, results):
     run = RunFolder(folder)
     run.history.write_bytes(msgspec.json.Encoder().encode_lines(events))
     run.results.write_text(json.dumps(results.to_dict()))
-    entry = Entry(Path(), "suite", Status.PASSED if results.exit_code == 0 else Status.UNKNOWN)
+    entry = SuiteRun(Path(), "suite", Status.PASSED if results.exit_code == 0 else Status.UNKNOWN)
     return Assessment([AuditedRun(entry, planted=False, tied=True)], FaultTable([run])).value
 
 

@@ -18,8 +18,8 @@ from fencepost.results.entries import bug_entry
 from fencepost.results.fault_rows import row_of
 from fencepost.results.lock_test import CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.results.of_test import merged
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import load
 
 EXCLUSION = "mutual-exclusion"
@@ -36,7 +36,7 @@ def audit_of(run: Path, *failures: Failure) -> Audit:
     test = LockTestResult("lock", "", "valid", 0, 1.0, str(run), rows, [*failures], [], [], {}, cases, limits=limits)
     (run / "test.json").write_bytes(msgspec.json.encode(test))
     results = json.loads(json.dumps(merged(test, []).to_dict())) | {"run": {"folder": str(run)}}
-    entry = Entry(run, "night", Status.VIOLATION if failures else Status.PASSED, results=results)
+    entry = SuiteRun(run, "night", Status.VIOLATION if failures else Status.PASSED, results=results)
     result = Assessment([AuditedRun.of(entry, "", planted=False)])
     return Audit(Subject("wheel", "lease"), "night", result, [], None, 0, [])
 
@@ -72,7 +72,7 @@ def test_a_fault_is_untested_only_if_it_applies_and_nothing_alike_took_effect(li
     for kind in ("drop-reply", "client-disconnect", "kill"):
         table.rows[row_of(kind)].count(kind, 1, None)
     (tmp_path / "test.yaml").write_text(f"library: {library}\ntest: {{}}\n")
-    missed = untested.in_no_run([load(tmp_path / "test.yaml")], [Entry(tmp_path, "night", Status.PASSED)], table)
+    missed = untested.in_no_run([load(tmp_path / "test.yaml")], [SuiteRun(tmp_path, "night", Status.PASSED)], table)
     assert not {"the fault lose-reply", "the fault client-partition", "server kills"} & set(missed)
     assert {"the fault client-pause", "server pauses"} <= set(missed)
     assert any("partitions" in gap for gap in missed) is clustered

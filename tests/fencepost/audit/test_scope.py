@@ -11,8 +11,8 @@ import pytest
 from fencepost.campaigns.locktest.clusters import faults
 from fencepost.gates.audit.assessment import Assessment, AuditedRun
 from fencepost.results.lock_test import BASICS, CaseResult, LockTestResult, State
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from tests.fencepost import everyones_lock
 from tests.fencepost.audit.file_lock import FLOCK
 from tests.fencepost.printed import unwrapped
@@ -54,7 +54,7 @@ def test_a_filtered_test_of_a_cluster_names_the_faults_of_nodes_too(tmp_path):
     rows = {faults.ISOLATED: {}, "reply lost": {}}
     test = LockTestResult("client", "a, b, c", "valid", 0, 1.0, str(tmp_path), rows, [], [], [], {}, cases)
     (tmp_path / "test.json").write_bytes(msgspec.json.encode(test))
-    entry = Entry(tmp_path, "short", Status.PASSED, results={"run": {"folder": str(tmp_path)}})
+    entry = SuiteRun(tmp_path, "short", Status.PASSED, results={"run": {"folder": str(tmp_path)}})
     result = Assessment([AuditedRun.of(entry, "", planted=False)])
     (scope,) = result.scopes
     assert (scope.spec.only, len(scope.cases)) == (("cluster.isolate",), 1)

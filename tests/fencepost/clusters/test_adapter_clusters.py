@@ -19,7 +19,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.clusters.cases import Plan
 from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
-from fencepost.runs.results import analysis
+from fencepost.runs.analysis import analysis
 from fencepost.scenario import ScenarioError, adapters, fault_plan, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.rules.validation import rule_violations

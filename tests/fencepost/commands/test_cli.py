@@ -18,7 +18,7 @@ from rich.console import Console
 
 from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import runner
-from fencepost.runs.results import analysis
+from fencepost.runs.analysis import analysis
 from fencepost.runs.store import layout
 from tests.fencepost.synthetic import chaos
 from tests.fencepost.typed import ROOT, TINY, fencepost, written

@@ -9,7 +9,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns import changed_calls, run_or_test
 from fencepost.campaigns.locktest import runner
 from fencepost.results.lock_test import CaseResult, Failure, LockTestResult, State
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

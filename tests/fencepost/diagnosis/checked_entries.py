@@ -10,13 +10,13 @@ from cluster.libraries.runtime import line_trace
 from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.vocabulary import plain
-from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.findings.example import Example
 from fencepost.results.entries import bug_entry, explanation, picture
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.results.stored_results import finding_of
-from fencepost.runs.results import stored_bugs
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis import stored_bugs
+from fencepost.runs.analysis.stored_run import StoredRun
 from tests.fencepost.diagnosis import fact_check, proofs
 
 

@@ -7,7 +7,7 @@ from checker.claims import replica_digests
 from checker.lock.grant_intervals import calls_by_grant
 from checker.unknown_outcomes import settle
 from fencepost.results.entries.bug_entry import PROOF
-from fencepost.runs.results import judging
+from fencepost.runs.analysis import judging
 
 
 def marked(entry):

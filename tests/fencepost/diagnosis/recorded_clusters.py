@@ -18,7 +18,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.results.entries import run_entries
 from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.history_view import HistoryView
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from tests.fencepost.diagnosis.failovers import diagnosis_of
 
 RECORDED = Path(__file__).with_name("recorded")

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from fencepost.campaigns.locktest.results.bug_entries import entry_of
+from fencepost.campaigns.locktest.pages.bug_entries import entry_of
 from fencepost.results.diagnosis import culprit, mistakes, observations
 from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused
 from tests.fencepost.locktest.replay import replayed

@@ -17,7 +17,7 @@ from fencepost.results.entries import run_entries
 from fencepost.results.entries.bug_entry import CLIENT, SERVER, BugEntry
 from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.history_view import HistoryView
-from fencepost.runs.results import bug_report
+from fencepost.runs.analysis import bug_report
 from tests.fencepost.diagnosis import fact_check
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
 from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing, diagnosis_of, finding_of

@@ -10,7 +10,7 @@ import checker
 from checker import History, Options, Promises
 from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
-from fencepost.campaigns.locktest.results import bug_entries, summary
+from fencepost.campaigns.locktest.pages import bug_entries, summary
 from fencepost.results.bugs import same_bug
 from fencepost.results.diagnosis import culprit, facts, mistakes, source_lines
 from fencepost.results.diagnosis.blame import Blame
@@ -18,7 +18,7 @@ from fencepost.results.diagnosis.clusters import diagnose, wording
 from fencepost.results.diagnosis.clusters.cluster import Cluster
 from fencepost.results.entries import bug_entry, phrases
 from fencepost.results.lock_test import LockTestResult
-from fencepost.runs.results import bug_report, step_table
+from fencepost.runs.analysis import bug_report, step_table
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from tests.fencepost.diagnosis import recorded_clusters
 from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader

@@ -13,12 +13,12 @@ from checker import Options, Promises
 from checker.history import History
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
-from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.findings.accepted import Accepted
 from fencepost.results.diagnosis import culprit, first_violations, mistakes, observations, source_lines
 from fencepost.results.diagnosis.client_traces import Entry, Traces
 from fencepost.results.entries import bug_entry, explanation
-from fencepost.runs.results import bug_report, source_line_rerun
+from fencepost.runs.analysis import bug_report, source_line_rerun
 from tests.checker import script
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.constructed_runs import EXPIRED, blame, grant, refused

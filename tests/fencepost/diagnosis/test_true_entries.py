@@ -19,7 +19,7 @@ from fencepost.output import terminal
 from fencepost.results.entries import picture_text
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs import runner
-from fencepost.runs.results import stored_bugs, summary
+from fencepost.runs.analysis import stored_bugs, summary
 from fencepost.scenario import load
 from tests.fencepost.diagnosis import checked_entries, fact_check, proofs, recorded_clusters
 from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run

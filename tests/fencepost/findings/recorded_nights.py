@@ -7,10 +7,10 @@ import msgspec
 
 from fencepost.basics.atomic_files import write_json
 from fencepost.basics.run_folder import RunFolder
-from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.results.lock_test import FILE
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import layout
 from tests.fencepost.locktest import replay
 
@@ -37,4 +37,4 @@ def runs_of(name, store, only=None, part=None):
     results = {"verdict": done.verdict, "claims": claims, "run": {"folder": str(test.path)}}
     write_json(test.results, results)
     status = Status.VIOLATION if done.failures else Status.PASSED
-    return [Entry(store / "mine.yaml", "mine", status, results=results)]
+    return [SuiteRun(store / "mine.yaml", "mine", status, results=results)]

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from fencepost.findings import storage
-from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
+from fencepost.findings.finding import Size, State, SuiteRunCounts, TrackedBug
 from fencepost.results.bugs.signature import Signature
 from fencepost.scenario.adapters import SHIPPED
 from tests.compatibility import commands
@@ -39,7 +39,7 @@ def old(claim="mutual-exclusion", kind="overlap", *faults):
 
 
 def store_old(store, signature):
-    finding = Finding(signature, "old", ("load",), (SuiteRunCounts("then", 1, 1),), Size(1, 0, 2))
+    finding = TrackedBug(signature, "old", ("load",), (SuiteRunCounts("then", 1, 1),), Size(1, 0, 2))
     (store / "findings" / finding.id).mkdir(parents=True)
     storage.save(store / "findings", finding)
 

@@ -12,7 +12,7 @@ from fencepost.gates.suites.early_filing import EarlyFiling
 from fencepost.results.bugs.bug_marks import Basis, Mark, of_diagnosis
 from fencepost.results.bugs.same_bug import in_a_replay
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.runs.results import stored_bugs
+from fencepost.runs.analysis import stored_bugs
 from fencepost.scenario import read
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from tests.fencepost.findings.filed_failures import OVERLAP, built, outcome, replayed

@@ -16,7 +16,7 @@ from fencepost.findings import storage
 from fencepost.gates.suites.reports import Reports
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.runs.results import stored_bugs
+from fencepost.runs.analysis import stored_bugs
 from fencepost.scenario.lock_test import LockTestSpec
 from tests.fencepost import printed
 from tests.fencepost.findings.recorded_nights import runs_of

@@ -17,7 +17,7 @@ from fencepost.gates.suites.findings_update import conclude
 from fencepost.gates.suites.summary import result_of
 from fencepost.results.bugs.bug_marks import Basis, Mark
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.result_entry import SuiteRun
 from tests.fencepost.findings.filed_failures import (
     OVERLAP,
     built,
@@ -34,7 +34,7 @@ OUTAGE = Mark(Basis.WEAKNESS, "an outage", "held")
 DISK = replace(OUTAGE, what="a disk fault")
 
 
-def is_new(entries: list[Entry], findings: Path) -> bool:
+def is_new(entries: list[SuiteRun], findings: Path) -> bool:
     """Return whether these runs fail `--fail-on new` among the stored `findings`, which stay as they are."""
     with tempfile.TemporaryDirectory() as copy:
         if findings.is_dir():

@@ -8,7 +8,7 @@ from datetime import date
 import pytest
 
 from fencepost.findings import accepted
-from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
+from fencepost.findings.finding import Size, State, SuiteRunCounts, TrackedBug
 from fencepost.results.bugs.signature import Signature
 from fencepost.scenario import ScenarioError
 
@@ -17,7 +17,7 @@ OVERLAP = Signature("mutual-exclusion", "overlap", ("partition",), "lockd")
 
 def finding(*nights):
     """Seen so often in so many runs."""
-    return Finding(
+    return TrackedBug(
         OVERLAP,
         "Two holders",
         ("s",),
@@ -41,7 +41,7 @@ def test_states(nights, state):
 
 
 def test_what_an_earlier_release_resolved_is_new_when_it_returns():
-    stored = Finding.parse(finding((20, 12), (20, 0)).to_dict() | {"state": "resolved"})
+    stored = TrackedBug.parse(finding((20, 12), (20, 0)).to_dict() | {"state": "resolved"})
     assert stored.state is State.RESOLVED
     assert replace(stored, nights=(*stored.nights, SuiteRunCounts("2", 1, 1))).state is State.NEW
 
@@ -55,7 +55,7 @@ def test_the_same_bug_shows_under_its_faults_and_others():
 
 def test_a_finding_survives_its_file():
     one = finding((20, 12), (1, 0))
-    assert Finding.parse(one.to_dict()) == one
+    assert TrackedBug.parse(one.to_dict()) == one
 
 
 def test_what_is_accepted_is_so_for_a_time(tmp_path):

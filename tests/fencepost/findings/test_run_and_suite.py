@@ -6,7 +6,7 @@ import checker
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.bugs import bug_marks, same_bug
 from fencepost.results.diagnosis.blame import Blame
-from fencepost.runs.results import stored_bugs
+from fencepost.runs.analysis import stored_bugs
 from tests.fencepost.suites.made_up_runs import Story, night
 
 BROKE = "agreement", "broken invariant: n1 failed: entry 9 would be overwritten", {"kind": "failure"}

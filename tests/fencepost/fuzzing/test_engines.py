@@ -19,7 +19,7 @@ from fencepost.campaigns.locktest.running.case_executor import Executor
 from fencepost.commands import cluster_fuzz, per_seed_fuzz, simulated_fuzz
 from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.runs import event_loop
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.fencepost.fuzzing import constructed_search

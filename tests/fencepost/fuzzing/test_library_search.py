@@ -17,8 +17,8 @@ from fencepost.campaigns.locktest import seeded_runs
 from fencepost.gates.findings_page.facts import FIELD
 from fencepost.gates.suites import entry_runner, per_seed
 from fencepost.gates.suites.planning import Job
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import Scenario, adapters, dump, load
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
@@ -53,11 +53,11 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
             ended(job, entry(job))
         return False
 
-    def entry(job: Job) -> Entry:
+    def entry(job: Job) -> SuiteRun:
         verdict = "invalid" if job.entry.load().seed == 1 else "valid"
         claims = {"fencing": {"verdict": verdict, "findings": [{"verdict": verdict}]}, "told": {"verdict": "unknown"}}
         results = {"claims": claims, "run": {"folder": "run"}}
-        return Entry(job.entry.file, scenario.name, Status.PASSED, results=results)
+        return SuiteRun(job.entry.file, scenario.name, Status.PASSED, results=results)
 
     monkeypatch.setattr(per_seed.parallel_runs, "run", run)
     monkeypatch.setattr("checker.read", lambda _: None)

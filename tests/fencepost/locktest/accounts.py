@@ -6,7 +6,7 @@ from checker.claims.catalog import EXCLUSION
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.faults.known_limits import EXIT_ON_LOSS
 from fencepost.results.lock_test import State
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from tests.fencepost.locktest import second_opinion
 from tests.fencepost.locktest.second_opinion import EXIT, HANG, NO_GRANT, NOT_BACK, OUTAGE, OVERLAP, TOKEN
 

@@ -60,9 +60,9 @@ from fencepost.campaigns.locktest.sequences import actions, generation
 from fencepost.results import lock_test
 from fencepost.results.diagnosis import client_traces
 from fencepost.results.lock_test import read_test
-from fencepost.runs.results import judging
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test, override

@@ -21,7 +21,7 @@ from fencepost.campaigns.locktest.planning import request_plan, scheduler
 from fencepost.campaigns.locktest.planning.scheduler import Scheduler
 from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.campaigns.locktest.running.load import Load
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script

@@ -23,8 +23,8 @@ from fencepost.output.console import progress
 from fencepost.results.entries import bug_entry
 from fencepost.results.lock_test import Failure
 from fencepost.results.stored_results import results_of
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import read
 from fencepost.scenario.reproduces import Reproduces
 from tests.fencepost.suites.made_up_runs import Story

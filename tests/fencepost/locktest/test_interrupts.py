@@ -12,7 +12,7 @@ import pytest
 
 from fencepost.basics.exits import Finished
 from fencepost.campaigns.locktest import runner
-from fencepost.campaigns.locktest.results import summary
+from fencepost.campaigns.locktest.pages import summary
 from fencepost.commands.test import run_test
 from fencepost.output import junit, markdown
 from fencepost.results import lock_test
@@ -43,7 +43,7 @@ PHASES = {
     "starting": (SERVICE, "start", "SIGINT", False),
     "running": ("fencepost.campaigns.locktest.judging.run_log:RunLog", "add", "SIGINT", True),
     "stopping": (SERVICE, "close", "SIGINT", True),
-    "writing": ("fencepost.campaigns.locktest.results.html_report", "render", "SIGINT", True),
+    "writing": ("fencepost.campaigns.locktest.pages.html_report", "render", "SIGINT", True),
 }
 
 

@@ -22,7 +22,7 @@ from fencepost import scenario as scenarios
 from fencepost.basics.exits import Exit
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns import run_or_test
-from fencepost.findings.finding import Finding, Size, SuiteRunCounts
+from fencepost.findings.finding import Size, SuiteRunCounts, TrackedBug
 from fencepost.gates.ci import gitlab_pipeline, workflow
 from fencepost.results.bugs.signature import Signature
 from fencepost.runs.provenance import containers
@@ -199,7 +199,7 @@ def test_the_build_command_runs_first(world, command, code, declared):
 def test_a_commit_is_good_only_after_as_many_runs_as_the_findings_rate_needs(world, seen, runs, needed):
     world.service["build"] = {"context": "."}
     nights = (SuiteRunCounts("2026-01-01T00:00:00Z", runs, seen),)
-    finding = Finding(Signature("mutual-exclusion", "overlap", (), "tcp"), "", (), nights, Size(1, 0, 2))
+    finding = TrackedBug(Signature("mutual-exclusion", "overlap", (), "tcp"), "", (), nights, Size(1, 0, 2))
     Path("tests/finding.json").write_text(json.dumps(finding.to_dict()))
     assert (step().returncode, world.runs) == (0, needed)
     world.runs, world.exits = 0, [Exit.VALID] * (needed // 2) + [Exit.VIOLATED]

@@ -14,8 +14,8 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import history_excerpt, storage
 from fencepost.findings.finding import State
 from fencepost.results.entries import explanation
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import index
 from fencepost.scenario import adapters
 from tests.checker import script
@@ -69,7 +69,7 @@ def test_a_finding_from_before_subjects_keeps_its_id(broken, finding):
     latest = (broken / "store/latest").resolve()
     results = json.loads((latest / "results.json").read_text()) | {"run": {"folder": str(latest)}}
     for time in ("second", "third"):
-        storage.update(finding.parent, [Entry(latest, "load", Status.VIOLATION, results=results)], time)
+        storage.update(finding.parent, [SuiteRun(latest, "load", Status.VIOLATION, results=results)], time)
         [kept] = storage.load(finding.parent)
         assert (kept.id, kept.state, kept.signature) == (old.id, State.ONGOING, new.signature)
 

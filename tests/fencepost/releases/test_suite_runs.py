@@ -8,13 +8,13 @@ from datetime import date
 import pytest
 
 from fencepost.findings import accepted, storage
-from fencepost.findings.finding import Finding, Size, SuiteRunCounts
+from fencepost.findings.finding import Size, SuiteRunCounts, TrackedBug
 from fencepost.gates.suites.findings_update import conclude
 from fencepost.results.bugs.signature import Signature
 from fencepost.results.entries import explanation
 from fencepost.runs import runner
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import ScenarioError
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
@@ -81,7 +81,7 @@ def violation(tmp_path):
     """A run's entry, and its finding."""
     [run] = json.loads(fencepost("suite", "bad.yaml", "--json").stdout)["runs"]
     [finding] = storage.load(tmp_path / "store/findings")
-    return Entry(tmp_path / "bad.yaml", "bad", Status.VIOLATION, results=run["results"]), finding
+    return SuiteRun(tmp_path / "bad.yaml", "bad", Status.VIOLATION, results=run["results"]), finding
 
 
 def night(tmp_path, entries, *decided, only_new=False):
@@ -117,7 +117,9 @@ def test_an_acceptance_ends_if_any_run_of_the_fixed_version_shows_the_bug(tmp_pa
 def accepts(tmp_path, until, version):
     """Use the ID that the finding had before signatures included the library."""
     signature = Signature("mutual-exclusion", "overlap", (), "etcd", "latch via adapter:Adapter")
-    finding = Finding(signature, "", ("s",), (SuiteRunCounts("t", 1, 1, version, server="etcd 3.4.23"),), Size(1, 0, 2))
+    finding = TrackedBug(
+        signature, "", ("s",), (SuiteRunCounts("t", 1, 1, version, server="etcd 3.4.23"),), Size(1, 0, 2)
+    )
     file = tmp_path / "accepted.yaml"
     file.write_text(f"accepted:\n- signature: {replace(signature, library='').id}\n  reason: r\n  until: {until}\n")
     return bool(accepted.of([finding], accepted.load(file), date(2026, 6, 1)))

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Finding, Results, Verdict
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.entries import bug_entry
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 
 CHECK = "mutual-exclusion"
 

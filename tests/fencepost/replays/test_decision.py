@@ -14,7 +14,7 @@ from fencepost.campaigns.replays import driver
 from fencepost.campaigns.replays.workers import Workers
 from fencepost.results.diagnosis import first_violations
 from fencepost.results.entries import bug_entry
-from fencepost.runs.results import repro_file
+from fencepost.runs.analysis import repro_file
 from fencepost.scenario import fault_plan, load
 from tests.fencepost.replays import outcomes
 from tests.fencepost.replays.outcomes import CRASHED, DOUBTED, EXEMPTED, LOST, MISSED, PASSED, STUCK

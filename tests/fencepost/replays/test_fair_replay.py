@@ -7,8 +7,8 @@ import pytest
 import checker
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.replays import Shown, judge, wanted
-from fencepost.runs.results import repro_file
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis import repro_file
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import read
 from fencepost.scenario.reproduces import Reproduces
 from tests.fencepost.suites.made_up_runs import ASKED, Story

@@ -7,7 +7,7 @@ import pytest
 
 from fencepost.campaigns import replays
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
-from fencepost.runs.results import repro_file
+from fencepost.runs.analysis import repro_file
 from fencepost.scenario import fault_plan, load, read
 from fencepost.scenario.by_role import by_role
 from tests.fencepost.replays import outcomes

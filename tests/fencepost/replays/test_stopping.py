@@ -7,8 +7,8 @@ import pytest
 import checker
 from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import violation_watch
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.diagnosis.cluster_histories import grant, history
 
 

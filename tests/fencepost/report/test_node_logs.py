@@ -15,13 +15,13 @@ from cluster import places, redaction
 from cluster.errors import PlaceError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import example
-from fencepost.findings.finding import Finding, Size, SuiteRunCounts
+from fencepost.findings.finding import Size, SuiteRunCounts, TrackedBug
 from fencepost.findings.storage import page
 from fencepost.output import report
 from fencepost.results.bugs.violations import of_run
 from fencepost.results.entries import bug_entry, node_logs
 from fencepost.runs import log_stamps
-from fencepost.runs.results import analysis, bug_report
+from fencepost.runs.analysis import analysis, bug_report
 from tests.fencepost.report.logged_runs import logged
 from tests.fencepost.report.renewing import S, explained, two_holders
 
@@ -251,7 +251,7 @@ def test_log_text_stays_text_in_the_report_the_issue_and_the_finding(run, tmp_pa
     violation = of_run(results, events, "tcp", "")[0]
     best, kept = example.Example(violation, run, events), RunFolder(tmp_path / "finding")
     best.write(kept)
-    night = Finding.parse(best.describing(Finding(violation.signature, "", (), NIGHTS, Size(0, 0, 0))).to_dict())
+    night = TrackedBug.parse(best.describing(TrackedBug(violation.signature, "", (), NIGHTS, Size(0, 0, 0))).to_dict())
     for text in (run.issue.read_text(), kept.issue.read_text(), page(night)):
         (line,) = [line for line in text.splitlines() if "alert" in line]
         assert "<" not in line

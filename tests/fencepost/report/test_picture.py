@@ -11,13 +11,13 @@ import pytest
 import checker
 from checker import Options
 from fencepost.basics.run_folder import RunFolder
-from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.output.report import picture_svg
 from fencepost.results.entries import descriptions, explanation, picture, run_entries
 from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.results.entries.picture import Kind
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from tests.fencepost.diagnosis import checked_entries, fact_check, recorded_clusters
 from tests.fencepost.diagnosis.raw_recordings import NAMES, raw_run
 from tests.fencepost.locktest.replay import replayed

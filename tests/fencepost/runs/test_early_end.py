@@ -9,9 +9,9 @@ from checker.history import NEMESIS, Recorder
 from cluster.places.sim.loop import VirtualLoop
 from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import event_loop, phases
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.early_end import EarlyEnd
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import load
 from tests.checker import script
 

@@ -14,8 +14,8 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.gates.suites.summary import Summary
 from fencepost.results.entries import bug_entry
 from fencepost.results.gap import Kind
-from fencepost.runs.results import summary
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis import summary
+from fencepost.runs.analysis.result_entry import SuiteRun
 from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome
 
@@ -84,7 +84,7 @@ def test_exceptions_are_told_apart_from_advice_about_them():
 def test_a_suite_shows_as_little_of_a_passing_run(tmp_path):
     limits = {"errors": {"exception after a fault": 4321}, "mutual-exclusion": {"failover": 1}}
     end = ended({name: replace(PASSED, exempted=exempted) for name, exempted in limits.items()})
-    text = printed.of_suite(Summary("night", (Entry(tmp_path, "race", end.status, results=end.to_dict()),)))
+    text = printed.of_suite(Summary("night", (SuiteRun(tmp_path, "race", end.status, results=end.to_dict()),)))
     assert [word for word in ("4,321", "raised", "failover") if word in text] == ["failover"]
 
 

@@ -4,8 +4,8 @@ import pytest
 
 from checker import Options, Plan, Promises
 from cluster.wire.log import Record
-from fencepost.runs.results import judging
-from fencepost.runs.results.record import Rules
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.record import Rules
 from tests.checker import script
 
 PAUSE = 'nemesis client-pause {"fault": "f1", "targets": ["client-0"], "action": "%s"}'

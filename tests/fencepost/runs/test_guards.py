@@ -15,7 +15,7 @@ from checker.chance_counts import ONE_HOLDER, FaultCounts
 from checker.verdict import Verdict
 from fencepost.output import report
 from fencepost.output.console import verdicts
-from fencepost.runs.results import analysis
+from fencepost.runs.analysis import analysis
 from tests.fencepost import printed
 from tests.fencepost.outcomes import outcome, results
 from tests.fencepost.synthetic import chaos

@@ -11,7 +11,7 @@ from checker import Applied, Proposal, Verdict
 from fencepost.basics.exits import UserError
 from fencepost.gates.histories import check as checking
 from fencepost.gates.histories.check_options import Reading
-from fencepost.runs.results import node_evidence
+from fencepost.runs.analysis import node_evidence
 from tests.fencepost.typed import fencepost
 
 GRANT = '{"index":1,"term":2,"command":["Grant","a",500],"result":["Granted",1],"at":1500}\n'

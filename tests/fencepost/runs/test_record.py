@@ -13,8 +13,8 @@ from fencepost.basics.atomic_files import write_json
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
 from fencepost.gates.histories import check as checking
-from fencepost.runs.results import judging, record
-from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.runs.analysis import judging, record
+from fencepost.runs.analysis.stored_run import RunState, StoredRun
 from fencepost.scenario import adapters
 from tests.checker import script
 from tests.fencepost import everyones_lock, stored_verdicts

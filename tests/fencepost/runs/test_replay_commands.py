@@ -8,8 +8,8 @@ import pytest
 
 from fencepost.basics.run_folder import RunFolder
 from fencepost.runs import runner
-from fencepost.runs.results import analysis
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis import analysis
+from fencepost.runs.analysis.outcome import Outcome
 from tests.fencepost import printed
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from fencepost.basics.exits import Exit
-from fencepost.runs.results import node_evidence
+from fencepost.runs.analysis import node_evidence
 from fencepost.scenario import load
 from tests.fencepost.started import SHORT, finish, history_has, nodes_of, start
 from tests.patience import STRETCHES, until

@@ -9,7 +9,7 @@ import pytest
 
 from checker import story
 from fencepost.runs import workload_phases
-from fencepost.runs.results import step_table
+from fencepost.runs.analysis import step_table
 from fencepost.runs.stories.round_check import RoundCheck
 from fencepost.runs.stories.seats import Seats
 from fencepost.scenario import load, story_order

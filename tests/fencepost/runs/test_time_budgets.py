@@ -11,7 +11,7 @@ from checker.history import read_events
 from fencepost.commands.app import make_console
 from fencepost.gates.suites.entry_runner import describe
 from fencepost.runs import place_health, runner, time_budgets
-from fencepost.runs.results.outcome import Outcome, Status
+from fencepost.runs.analysis.outcome import Outcome, Status
 from nemesis import nemesis
 from tests.sampling import first_quick
 

@@ -19,7 +19,7 @@ from fencepost.basics.exits import Finished
 from fencepost.commands.app import make_console
 from fencepost.commands.shrink import shrink
 from fencepost.runs import event_loop_stalls, runner, time_budgets
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from tests.sampling import first_quick
 
 SCENARIO = """

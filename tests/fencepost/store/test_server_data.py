@@ -9,7 +9,7 @@ import pytest
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.running.kept_data import discard_server_data
 from fencepost.results.lock_test import Failure, LockTestResult
-from fencepost.runs.results import node_evidence
+from fencepost.runs.analysis import node_evidence
 from fencepost.scenario import read
 from tests.fencepost.typed import fencepost
 

@@ -19,8 +19,8 @@ from fencepost.basics.exits import Exit, UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.running import case_directories
 from fencepost.runs import runner
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.provenance.versions import versions
-from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.store import layout
 from fencepost.scenario import Scenario
 from tests.fencepost.outcomes import results, scenario

@@ -11,8 +11,8 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.findings.accepted import Accepted
 from fencepost.gates.suites.findings_update import conclude
 from fencepost.results.lock_test import LockTestResult
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import layout
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import written
@@ -62,7 +62,7 @@ class Story(Script):
         results["run"] = {"scenario": name, "folder": str(folder.path), "exit_code": int(violated)}
         write_json(folder.results, results)
         write_json(folder.versions, {"system": {"name": "mine"}})
-        return Entry(store / f"{name}.yaml", name, Status.VIOLATION if violated else Status.PASSED, results=results)
+        return SuiteRun(store / f"{name}.yaml", name, Status.VIOLATION if violated else Status.PASSED, results=results)
 
 
 #: By directory: what `entry_of_test` was given.
@@ -80,7 +80,7 @@ def entry_of_test(store, failures, name="load"):
     write_json(folder.test, msgspec.to_builtins(test))
     shutil.copy(RunFolder(Path(grouped[0].folder)).versions, folder.versions)
     results = {"verdict": "invalid", "claims": {}, "run": {"scenario": name, "folder": str(folder.path)}}
-    return Entry(store / f"{name}.yaml", name, Status.VIOLATION, results=results)
+    return SuiteRun(store / f"{name}.yaml", name, Status.VIOLATION, results=results)
 
 
 def joined(store, entries):

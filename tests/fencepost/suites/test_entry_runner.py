@@ -17,8 +17,8 @@ from fencepost.gates.suites import page, runner, sanity_checks
 from fencepost.gates.suites.journal import Journal
 from fencepost.gates.suites.planning import Job, Plan
 from fencepost.output import junit
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.violation_rate import Repetition
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.violation_rate import Repetition
 from fencepost.scenario import ScenarioError, suite_file
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.syntax.yaml_document import Problem
@@ -57,7 +57,7 @@ def run_all(planned: Sequence[SuiteEntry], run_one: Callable[[SuiteEntry], Outco
         if interrupted:
             break
     left = planned[len(entries) :]
-    return suite.Summary("night", (*entries, *(suite.Entry(one.file, "x", Status.NOT_RUN) for one in left)))
+    return suite.Summary("night", (*entries, *(suite.SuiteRun(one.file, "x", Status.NOT_RUN) for one in left)))
 
 
 BAD_FILE = ScenarioError([Problem("1.yaml", 3, "seed", "'x'", "a number")])
@@ -251,7 +251,10 @@ def test_a_repetition_counts_violations_and_claims() -> None:
 
 
 def test_a_green_that_means_nothing_is_red() -> None:
-    passed, missed = suite.Entry(Path("a.yaml"), "a", Status.PASSED), suite.Entry(Path("b.yaml"), "b", Status.UNMET)
+    passed, missed = (
+        suite.SuiteRun(Path("a.yaml"), "a", Status.PASSED),
+        suite.SuiteRun(Path("b.yaml"), "b", Status.UNMET),
+    )
     skipped, disturbed = replace(passed, disturbed=False), replace(passed, disturbed=True)
     trusted = [[passed], [skipped, disturbed], [passed, missed]]
     doubted = [[replace(passed, status=Status.HARNESS)], [skipped, skipped], [passed, replace(missed, planted=True)]]
@@ -290,7 +293,7 @@ def test_a_suite_that_was_killed_goes_on(tmp_path: Path) -> None:
         entry.file.write_text("name: x\nnodes: many\n")
     journal = Journal.begin(tmp_path, "night", 7, 60.0)
     results = {"run": {"folder": "elsewhere/a/then"}}
-    done = suite.Entry(planned[0].file, "a", Status.PASSED, "held", results, seconds=12.5)
+    done = suite.SuiteRun(planned[0].file, "a", Status.PASSED, "held", results, seconds=12.5)
     journal.add(Job(1, 0, planned[0]), 12.5, done)
     run = tmp_path / "a" / "then"
     run.mkdir(parents=True)

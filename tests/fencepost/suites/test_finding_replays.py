@@ -9,7 +9,7 @@ from rich.console import Console
 
 from fencepost.basics.exits import Exit, UserError
 from fencepost.campaigns import run_or_test
-from fencepost.campaigns.replays import Result
+from fencepost.campaigns.replays import Reproduction
 from fencepost.gates.suites.finding_replays import FindingReplays, passed
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.scenario import read
@@ -21,11 +21,11 @@ from tests.fencepost.suites.made_up_runs import Story, night
 @pytest.mark.parametrize(
     ("result", "limits", "other", "expected"),
     [
-        (Result.NOT_REPRODUCED, [], None, True),
-        (Result.NOT_REPRODUCED, ["failover"], None, False),
-        (Result.NOT_REPRODUCED, [], "fencing", True),
-        (Result.NOT_REPRODUCED, [], "answers", False),
-        (Result.DID_NOT_HAPPEN, [], "fencing", False),
+        (Reproduction.NOT_REPRODUCED, [], None, True),
+        (Reproduction.NOT_REPRODUCED, ["failover"], None, False),
+        (Reproduction.NOT_REPRODUCED, [], "fencing", True),
+        (Reproduction.NOT_REPRODUCED, [], "answers", False),
+        (Reproduction.DID_NOT_HAPPEN, [], "fencing", False),
     ],
 )
 def test_a_replay_passes_only_beside_open_findings(result, limits, other, expected):

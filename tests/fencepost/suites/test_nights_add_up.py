@@ -22,8 +22,8 @@ from fencepost.gates.suites.summary import Summary
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from fencepost.results.of_test import merged
 from fencepost.results.search_figures import SearchFigures
-from fencepost.runs.results.outcome import Outcome, Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Outcome, Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.store import layout
 from fencepost.scenario import suite_file
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
@@ -174,7 +174,7 @@ def test_the_ledger_survives_damage_and_forgets_a_test_that_fits(tmp_path):
 def test_a_case_counts_once_for_each_lock(tmp_path):
     tests = result("ab", "cd"), result("ac", "bd"), result("a", library="other")
     folders = (stored(test, tmp_path) for test in tests)
-    counts = entry_tests.case_counts(Entry(Path(), "mine", Status.PASSED, results=one.to_dict()) for one in folders)
+    counts = entry_tests.case_counts(SuiteRun(Path(), "mine", Status.PASSED, results=one.to_dict()) for one in folders)
     assert counts == (4, 1)
 
 
@@ -182,17 +182,17 @@ def test_the_last_line_has_the_verdict_and_the_counts_in_100_columns(tmp_path):
     figures = SearchFigures(0, 9, 1, 500, 3, 0, 0, 0, {"kill": 2310}, {})
     untested = {f"fault number {number}": "no FUSE" for number in range(20)}
     tests = result("ab", "cd", not_tested=untested), result("a", explored=123_456), result("p", search=figures)
-    ran = [Entry(Path(), "mine", Status.PASSED, results=stored(test, tmp_path).to_dict()) for test in tests]
+    ran = [SuiteRun(Path(), "mine", Status.PASSED, results=stored(test, tmp_path).to_dict()) for test in tests]
     line = printed.of_suite(Summary("nightly", tuple(ran))).splitlines()[-1]
     assert [part for part in ("VALID", "2 of 4", "2,310", "123,456") if part not in line] == []
-    red = printed.of_suite(Summary("nightly", (*ran, Entry(Path(), "mine", Status.VIOLATION)), interrupted=True))
+    red = printed.of_suite(Summary("nightly", (*ran, SuiteRun(Path(), "mine", Status.VIOLATION)), interrupted=True))
     line = red.splitlines()[-1]
     assert (line.startswith("INVALID"), "incomplete" in line, len(line) <= 100, "123,456" in red) == (True,) * 4
 
 
 @pytest.mark.parametrize(("left_out", "announced"), [("cd", True), ("", False)])
 def test_only_a_short_night_says_that_the_next_one_continues(tmp_path, left_out, announced):
-    entry = Entry(Path(), "mine", Status.PASSED, results=stored(result("ab", left_out), tmp_path).to_dict())
+    entry = SuiteRun(Path(), "mine", Status.PASSED, results=stored(result("ab", left_out), tmp_path).to_dict())
     assert ("next suite run" in printed.of_suite(Summary("nightly", (entry,)))) is announced
 
 

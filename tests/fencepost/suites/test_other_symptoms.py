@@ -13,7 +13,7 @@ from fencepost.campaigns.replays import Replay, Shown, Trial
 from fencepost.gates.suites.finding_replays import FindingReplays
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.stored_results import results_of
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario.suite_file import SuiteEntry
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import ASKED, Story, night

@@ -16,8 +16,8 @@ from fencepost.commands import fail_on
 from fencepost.gates.suites import findings_update
 from fencepost.gates.suites.reports import Reports
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
 from tests.fencepost.typed import fencepost
@@ -52,7 +52,7 @@ def with_claim(entry, name, verdict):
 
 @pytest.mark.parametrize("status", sorted(set(Status) - {Status.VIOLATION}))
 def test_only_a_complete_suite_has_nothing_new(status, tmp_path):
-    outcome = night(tmp_path, Story().run(tmp_path), Entry(Path("other.yaml"), "other", status))
+    outcome = night(tmp_path, Story().run(tmp_path), SuiteRun(Path("other.yaml"), "other", status))
     assert greens(reported(tmp_path, *outcome)) == [status is Status.PASSED] * 3
 
 

@@ -18,15 +18,15 @@ from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns import run_or_test
 from fencepost.campaigns.locktest.bug_stories import BugStories
+from fencepost.campaigns.locktest.pages import summary as test_summary
 from fencepost.campaigns.locktest.periods.searcher import Searcher
-from fencepost.campaigns.locktest.results import summary as test_summary
 from fencepost.campaigns.replays.reduction import failed_drafts
 from fencepost.findings import storage
 from fencepost.findings.sightings import Sighting
 from fencepost.gates.suites.early_filing import EarlyFiling
 from fencepost.gates.suites.findings_update import conclude
 from fencepost.gates.suites.journal import Journal
-from fencepost.runs.results import source_line_rerun
+from fencepost.runs.analysis import source_line_rerun
 from fencepost.runs.store import disk_space, layout
 from tests.compatibility.commands import unpack
 from tests.fencepost.findings.filed_failures import failure, replayed  # noqa: F401

@@ -15,8 +15,8 @@ from fencepost.gates.suites.summary import Summary
 from fencepost.results.lock_test import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.results.of_test import merged
 from fencepost.results.search_figures import SearchFigures
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 
 CLAIM = "mutual-exclusion"
 PASSED = CaseResult("acquire", "no fault", "", State.HELD, guarantees={CLAIM: State.HELD})
@@ -33,7 +33,7 @@ def stored(folder, status, *cases, failures=(), **more):
     (folder / "scenario.yaml").write_text("library: planted:Correct\ntest: {}\n")
     for name, content in (("test.json", test), ("results.json", results)):
         (folder / name).write_bytes(msgspec.json.encode(content))
-    return test, Entry(folder, "mine", status, results=results)
+    return test, SuiteRun(folder, "mine", status, results=results)
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,8 @@ import json
 
 import msgspec
 
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.result_entry import SuiteRun
 from tests.fencepost.violations import two_holders
 
 HOSTILE = "<script>document.title='taken'</script>"
@@ -38,4 +38,4 @@ def add(store, scenario, number, *, verdict="valid", version="lockd 1.0", kind="
     about = {"scenario": named, "seed": number, "exit_code": code, "expected": not code, "folder": str(run)}
     results = {"verdict": verdict, "claims": claims, "run": about}
     (run / "results.json").write_text(json.dumps(results))
-    return Entry(run, named, Status.VIOLATION if code else Status.PASSED, "", results, 1.0)
+    return SuiteRun(run, named, Status.VIOLATION if code else Status.PASSED, "", results, 1.0)

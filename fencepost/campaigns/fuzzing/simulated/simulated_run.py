@@ -19,9 +19,9 @@ from cluster.places.sim import SimPlace
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.fuzzing.simulated.history_coverage import call_edges
 from fencepost.runs import event_loop, phases, time_budgets
+from fencepost.runs.analysis import judging, node_evidence
+from fencepost.runs.analysis.record import Rules
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results import judging, node_evidence
-from fencepost.runs.results.record import Rules
 from fencepost.scenario import Scenario, adapters
 from nemesis.spec import FaultSpec
 

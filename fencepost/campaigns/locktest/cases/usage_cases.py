@@ -116,16 +116,9 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         yield _handover(subject)
     if not subject.kept_alive or subject.blocks:
         return
-    for promise, thread in (("nesting", 0), *([("threads", 1)] if "thread" in adapter.usages() else [])):
-        script = holding(subject)
-        script.acquire("second", VICTIM, wait_s=thread * (script.expiry_s + EXPIRY_SLACK_S), thread=thread)
-        script.detach()
-        script.take_over()
-        script.release("second")
-        script.give_back(OWN)
-        title = f"{'another thread waits' if thread else 'the holder reacquires'}, and the lock is held past its lease"
-        event = promise if thread else None
-        yield script.case(f"{promise}-renewal", USAGE, title, waiver=waiver(promise), event=event)
+    yield _renewal_after_nesting(subject, waiver("nesting"))
+    if "thread" in adapter.usages():
+        yield _renewal_with_waiting_thread(subject, waiver("threads"))
     if subject.can("held"):
         script = holding(subject)
         script.fault("pause", CLIENT_PAUSE)
@@ -139,6 +132,30 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         title = "a holder that has lost the lock acquires it again without a release"
         # To a reentrant lock this is a nested acquire.
         yield _after_loss(script, "again-after-loss", title, waiver=waiver("nesting"))
+
+
+def _renewal_after_nesting(subject: LockUnderTest, waiver: Waiver) -> Case:
+    script = holding(subject)
+    script.acquire("second", VICTIM, wait_s=0.0, thread=0)
+    _hold_past_lease(script)
+    title = "the holder reacquires, and the lock is held past its lease"
+    return script.case("nesting-renewal", USAGE, title, waiver=waiver)
+
+
+def _renewal_with_waiting_thread(subject: LockUnderTest, waiver: Waiver) -> Case:
+    script = holding(subject)
+    script.acquire("second", VICTIM, wait_s=script.expiry_s + EXPIRY_SLACK_S, thread=1)
+    _hold_past_lease(script)
+    title = "another thread waits, and the lock is held past its lease"
+    return script.case("threads-renewal", USAGE, title, waiver=waiver, event="threads")
+
+
+def _hold_past_lease(script: Script) -> None:
+    """Let a rival try to take over while the second acquire runs, and then release both grants."""
+    script.detach()
+    script.take_over()
+    script.release("second")
+    script.give_back(OWN)
 
 
 def _cancelled(subject: LockUnderTest, call: str, waiver: Waiver) -> Case:

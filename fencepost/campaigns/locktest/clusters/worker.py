@@ -32,9 +32,9 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.campaigns.locktest.running.case_executor import Ending
 from fencepost.runs import event_loop, phases, userns_fork
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.early_end import REASON, EarlyEnd, StoppedEarly
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.store import layout
 from fencepost.runs.time_budgets import PhaseError, ready_budget_s

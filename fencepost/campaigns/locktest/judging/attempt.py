@@ -31,9 +31,9 @@ from fencepost.campaigns.locktest.cases.requirements import Absent, Evidence, Un
 from fencepost.campaigns.locktest.judging import lock_coverage, surprises
 from fencepost.results.lock_test import State
 from fencepost.results.of_run import below_floor
-from fencepost.runs.results import judging
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.stored_run import StoredRun
 
 #: A run lacked CPU if its clients were starved for more than this share of it.
 STARVED_SHARE = 0.1

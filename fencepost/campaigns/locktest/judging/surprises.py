@@ -28,7 +28,7 @@ from checker.operations import Operation, refused
 from checker.timeline import NANOSECONDS
 from fencepost.campaigns.locktest.cases.case_scenario import Case
 from fencepost.campaigns.locktest.cases.requirements import Evidence, Unserved
-from fencepost.runs.results import judging
+from fencepost.runs.analysis import judging
 from fencepost.scenario import adapters
 from workloads.script_thread_mapping import STEP
 

@@ -13,9 +13,9 @@ from checker.severity import worst_first
 from checker.timeline import NANOSECONDS
 from cluster.plurals import counted
 from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.campaigns.locktest.periods.reduction import Kinds, Reduction, listed
 from fencepost.campaigns.locktest.periods.searcher import Searcher
-from fencepost.campaigns.locktest.results import bug_entries
 from fencepost.output.console.progress import about
 from fencepost.results.diagnosis.clusters.cluster import Cluster
 from fencepost.results.entries import phrases

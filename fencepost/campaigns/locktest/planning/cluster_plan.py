@@ -95,9 +95,9 @@ class ClusterPlan:
         #: Why a cluster did not start.
         self._refusal: str | None = None
         #: How many clusters would start beside the shared server, which may have their addresses, and without it.
-        self.limits = {True: math.inf, False: math.inf}
+        self.limit_beside_server = self._limit_without_server = math.inf
         if fixed_addresses.are_used(plan.base) and executor.load.dask is None:
-            self.limits = {True: 0, False: 1}
+            self.limit_beside_server, self._limit_without_server = 0, 1
         self._beside_server = True
         #: The running cases that take a possible leader away.
         self._deposing: set[str] = set()
@@ -212,7 +212,8 @@ class ClusterPlan:
         pool = self.pool
         self._beside_server = beside_server
         waiting = [job for job in waiting if self._can_start(job)]
-        if not waiting or running >= self.limits[beside_server]:
+        limit = self.limit_beside_server if beside_server else self._limit_without_server
+        if not waiting or running >= limit:
             return None
         hurried = sum(one.seconds for one in waiting) > self._state.agenda.spare_s * (running + 1)
         best = (one for one in waiting if one.precedence == waiting[0].precedence)
@@ -397,12 +398,18 @@ class ClusterPlan:
         has_failed_before = self._refusal is not None
         self._refusal = str(problem).partition("\n")[0]
         if crowded or len(pool):
-            least = 0 if beside_server else 1
-            self.limits[beside_server] = max(least, min(len(pool), self.limits[beside_server] - 1))
+            if beside_server:
+                self.limit_beside_server = max(0, min(len(pool), self.limit_beside_server - 1))
+            else:
+                self._limit_without_server = max(1, min(len(pool), self._limit_without_server - 1))
             await pool.discard(*[pool.idle.pop() for _ in pool.idle[1:]])
         elif fault.on_disk and pool.boot_s and not self._disks.work:
             self._skip_disks(f"the cluster did not start on the faulty disk: {problem}")
-            self.limits[beside_server] = math.inf  # the disks may have caused the earlier refusals too
+            # The disks may have caused the earlier refusals too.
+            if beside_server:
+                self.limit_beside_server = math.inf
+            else:
+                self._limit_without_server = math.inf
         else:
             hopeless = has_failed_before or not pool.boot_s
             if hopeless and not fault.upgrades:
@@ -443,7 +450,7 @@ class ClusterPlan:
 
     async def close(self) -> None:
         self._state.agenda.reserved = 0
-        if self._refusal is not None and math.isfinite(limit := self.limits[False]):
+        if self._refusal is not None and math.isfinite(limit := self._limit_without_server):
             self._state.omissions.note(f"no more than {counted(int(limit), 'cluster')} would start: {self._refusal}")
         self._state.omissions.note(*self._pace.notes(self._plan.subject))
         seen = (built.script.rounds[0].fault for built, _, failover in self._latest.values() if failover)

@@ -47,7 +47,7 @@ from fencepost.campaigns.locktest.running.case_executor import Executor, logged
 from fencepost.campaigns.locktest.running.load import CLUSTER_TICK_S
 from fencepost.campaigns.locktest.running.shared_server import ServerState, SharedServer, Stop
 from fencepost.findings.example import BASIC_CHECKS
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 
 #: So many cases show how long one takes under the present load.
 LATEST_CASES = 10
@@ -197,7 +197,7 @@ class Scheduler:
 
     def _can_overlap(self) -> bool:
         """Return whether a cluster can run beside the shared server."""
-        return self._overlap and self._clusters is not None and self._clusters.limits[True] > 0
+        return self._overlap and self._clusters is not None and self._clusters.limit_beside_server > 0
 
     def _due(self, waiting: Sequence[Job]) -> Sequence[Job]:
         """Return the jobs that need not wait for a required fault. Request cases wait for its end."""

@@ -10,10 +10,10 @@ from checker.history import HistoryError
 from fencepost import scenario as scenarios
 from fencepost.basics.atomic_files import link_or_copy, write_json, write_text
 from fencepost.basics.run_folder import RunFolder
+from fencepost.runs.analysis import analysis, bug_report, record, repro_file
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.provenance.versions import versions
-from fencepost.runs.results import analysis, bug_report, record, repro_file
-from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario, schema
 from fencepost.scenario.writer import dump_repro

@@ -37,12 +37,12 @@ from fencepost.results.coverage import FileCoverage
 from fencepost.results.entries import timed_log
 from fencepost.results.stored_results import write_results
 from fencepost.runs import phases
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.record import Rules
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.early_end import EarlyEnd, StoppedEarly
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results import judging
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.record import Rules
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.store.layout import folder_name
 from fencepost.runs.time_budgets import PhaseError, first_grant_budget_s

@@ -7,7 +7,7 @@ from checker.check import granted
 from checker.promises import ConnectsTo
 from cluster.wire import log
 from fencepost.basics.run_folder import RunFolder
-from fencepost.runs.results import judging
+from fencepost.runs.analysis import judging
 from fencepost.scenario import Scenario
 
 #: A library that picks one of several servers at random picks the assigned one this often in under 0.4% of tests.

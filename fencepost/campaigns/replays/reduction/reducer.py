@@ -28,7 +28,7 @@ from typing import Generic, TypeVar
 from fencepost.campaigns.replays.reduction.lookahead import Wanted
 from fencepost.campaigns.replays.reduction.outline import WEAKER, Fault, Outline, Part
 from fencepost.campaigns.replays.trial import Shown
-from fencepost.results.evidence import SAMPLE, Evidence, Risk
+from fencepost.results.evidence import SAMPLE, ReplayCounts, Risk
 from nemesis.spec import FaultSpec
 
 Run = TypeVar("Run")
@@ -146,7 +146,7 @@ class Story(Generic[Run]):
         shown = self.simpler.get(control, [])
         if self.misses or any(result is not Shown.NOTHING for result in shown):
             return None
-        return Evidence(self.seen, len(self.performances), len(shown)).runs_left(Risk.CAUSE)
+        return ReplayCounts(self.seen, len(self.performances), len(shown)).runs_left(Risk.CAUSE)
 
 
 def reduce(drafts: Sequence[Outline], perform: Perform[Run], economy: Economy[Run] | None = None) -> Story[Run] | None:

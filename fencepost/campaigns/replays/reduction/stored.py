@@ -33,10 +33,10 @@ from fencepost.results.diagnosis.clusters import Experiment, diagnose
 from fencepost.results.diagnosis.clusters.cluster import Cluster
 from fencepost.results.entries import bug_entry
 from fencepost.results.stored_results import write_results
+from fencepost.runs.analysis import analysis, bug_report, repro_file
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.interrupts import SIGNALS, terminable
-from fencepost.runs.results import analysis, bug_report, repro_file
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError, override
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.story import is_story

@@ -27,8 +27,8 @@ from fencepost.campaigns.locktest.judging.run_log import RunLog
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.campaigns.locktest.planning.state import LockTestState
-from fencepost.runs.results import judging
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script

@@ -11,7 +11,7 @@ from cluster import redaction
 from cluster.libraries.runtime import line_coverage, line_trace
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging import lock_coverage
-from fencepost.campaigns.locktest.results import html_report, summary
+from fencepost.campaigns.locktest.pages import html_report, summary
 from fencepost.output import markdown
 from fencepost.results.lock_test import LockTestResult
 from tests.fencepost import printed

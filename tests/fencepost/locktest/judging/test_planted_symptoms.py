@@ -16,7 +16,7 @@ from checker.promises import EVERYTHING
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.findings.accepted import Accepted, covers
-from fencepost.runs.results import judging
+from fencepost.runs.analysis import judging
 from tests.fencepost.locktest import accounts, replay
 from tests.fencepost.locktest.judging.planted_calls import (
     FIRST,

@@ -12,7 +12,7 @@ from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.findings.accepted import Accepted
 from fencepost.gates.audit import verification
 from fencepost.results.lock_test import State
-from fencepost.runs.results.outcome import Status
+from fencepost.runs.analysis.outcome import Status
 from tests.fencepost.locktest.replay import CLUSTER_FAULTS, StaleRecordingError, load, replayed
 from tests.sampling import first_quick
 

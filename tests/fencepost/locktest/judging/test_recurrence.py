@@ -8,7 +8,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.attempt import Attempt
 from fencepost.gates.audit import verification
 from fencepost.results.lock_test import read_test
-from fencepost.runs.results.outcome import Status
+from fencepost.runs.analysis.outcome import Status
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.judging.constructed_results import on_cluster, on_redis

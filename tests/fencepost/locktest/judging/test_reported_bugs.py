@@ -2,7 +2,7 @@
 
 import pytest
 
-from fencepost.campaigns.locktest.results.bug_entries import entry_of
+from fencepost.campaigns.locktest.pages.bug_entries import entry_of
 from tests.sampling import first_quick
 
 

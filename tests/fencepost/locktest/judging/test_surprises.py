@@ -15,8 +15,8 @@ from fencepost.campaigns.locktest.cases import requirements
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
 from fencepost.gates.audit import verification
 from fencepost.results.lock_test import read_test
-from fencepost.runs.results.outcome import Status
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.outcome import Status
+from fencepost.runs.analysis.stored_run import StoredRun
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.judging import constructed_results

@@ -23,8 +23,8 @@ from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.campaigns.locktest.periods import bug_details, periods
 from fencepost.campaigns.locktest.periods.searcher import Searcher
 from fencepost.campaigns.locktest.planning.state import LockTestState
-from fencepost.runs.results import judging
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
 from nemesis.spec import FaultSpec

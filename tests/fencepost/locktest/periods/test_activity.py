@@ -6,8 +6,8 @@ from collections import Counter
 import msgspec
 import pytest
 
+from fencepost.campaigns.locktest.pages import html_report, summary
 from fencepost.campaigns.locktest.periods.activity import SLICES_MAX, ActivityLog
-from fencepost.campaigns.locktest.results import html_report, summary
 from fencepost.output import markdown
 from fencepost.results.lock_test import LockTestResult
 from fencepost.results.search_figures import SearchFigures

@@ -12,7 +12,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest import seeded_runs
 from fencepost.campaigns.locktest.periods import search_log
 from fencepost.campaigns.locktest.periods.searcher import Searcher
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import read
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test

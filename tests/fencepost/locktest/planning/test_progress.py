@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 from msgspec.structs import replace
 
+from fencepost.campaigns.locktest.pages import summary
 from fencepost.campaigns.locktest.planning import time_needed
 from fencepost.campaigns.locktest.planning.agenda import Agenda
 from fencepost.campaigns.locktest.planning.state import LockTestState
-from fencepost.campaigns.locktest.results import summary
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from tests.fencepost.locktest.planning.started_progress import started
 

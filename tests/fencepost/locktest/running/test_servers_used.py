@@ -9,7 +9,7 @@ from checker import History, Promises
 from cluster.wire.log import WireLog
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.running.servers_used import CLIENTS_MIN, ServersUsed
-from fencepost.runs.results.judging import rules_of
+from fencepost.runs.analysis.judging import rules_of
 from fencepost.scenario import load
 from fencepost.scenario.writer import dump_repro
 from tests.checker import script

@@ -34,9 +34,9 @@ from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, subject_
 from fencepost.campaigns.locktest.periods.searcher import Searcher
 from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.runs import client_providers, event_loop, phases, service_under_test
+from fencepost.runs.analysis import judging
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results import judging
-from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario, fault_plan
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from rich.console import Console
 
-from fencepost.campaigns.locktest.results.summary import show_confirmed
+from fencepost.campaigns.locktest.pages.summary import show_confirmed
 from fencepost.results.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.results.lock_test import Failure
 

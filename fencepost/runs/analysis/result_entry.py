@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from fencepost.results.of_run import caveats
-from fencepost.runs.results.outcome import Status
+from fencepost.runs.analysis.outcome import Status
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class SuiteRun:
     """One run of a suite, or the reason why it did not run.
 
     `results` is the run's `results.json`. `disturbed` is whether a fault took effect, or None if none was planned.
@@ -63,3 +63,6 @@ class Entry:
             "seconds": round(self.seconds, 3),
             "results": self.results,
         }
+
+
+Entry = SuiteRun  # its released name

@@ -9,7 +9,7 @@ from typing import Any
 from cluster.plurals import counted
 from fencepost.basics import vocabulary
 from fencepost.basics.exits import Exit
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis.outcome import Outcome
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,8 +13,8 @@ from fencepost.basics import command_hints
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.run_folder import RunFolder
 from fencepost.output import report
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import Scenario, keepers, story, suite_file
 
 logger = logging.getLogger(__name__)

@@ -21,9 +21,9 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import Row
 from fencepost.results.gap import Kind
 from fencepost.results.stored_results import finding_of
+from fencepost.runs.analysis import analysis, stored_bugs
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.provenance import code_copy, containers
-from fencepost.runs.results import analysis, stored_bugs
-from fencepost.runs.results.outcome import Outcome
 
 
 def of(outcome: Outcome, *, verbose: bool = False) -> Summary:

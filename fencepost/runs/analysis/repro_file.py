@@ -18,8 +18,8 @@ from cluster.redaction import mask
 from fencepost.results.bugs import fair_replay
 from fencepost.results.entries import bug_entry
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.runs.results import bug_report
-from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.analysis import bug_report
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Scenario, ScenarioError, override, schema
 from fencepost.scenario.brief import dump_brief
 from fencepost.scenario.by_role import by_role

@@ -23,9 +23,9 @@ from fencepost.results.diagnosis.mistakes import NO_HEARTBEAT, Mistake
 from fencepost.results.entries import bug_entry, explanation
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.entries.run_entries import LibraryRun
-from fencepost.runs.results import analysis, bug_report
-from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis import analysis, bug_report
+from fencepost.runs.analysis.outcome import Outcome
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters
 
 NOTICE = "running the steps once more for their requests and source lines; Ctrl-C skips that"

@@ -15,7 +15,7 @@ from fencepost.basics import vocabulary
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.cases import requirements
-from fencepost.campaigns.locktest.results import bug_entries, html_report, summary
+from fencepost.campaigns.locktest.pages import bug_entries, html_report, summary
 from fencepost.output import markdown
 from fencepost.results import lock_test
 from fencepost.results.diagnosis import mistakes

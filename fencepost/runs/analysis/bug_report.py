@@ -28,8 +28,8 @@ from fencepost.results.entries.bug_entry import BugEntry, escaped
 from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.explanation import Step
 from fencepost.results.entries.history_view import HistoryView
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.provenance import containers
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError, schema
 
 #: Longer scenarios are only attached.

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from checker.severity import harm_of
 from fencepost.campaigns.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
-from fencepost.campaigns.locktest.results import bug_entries, summary
+from fencepost.campaigns.locktest.pages import bug_entries, summary
 from fencepost.findings import accepted
 from fencepost.output import junit, markdown
 from fencepost.results.diagnosis.clusters import Diagnosis

@@ -24,7 +24,7 @@ from fencepost.results.entries.history_view import HistoryView
 from fencepost.results.entries.run_entries import LibraryRun
 from fencepost.results.lock_test import read_test
 from fencepost.results.stored_results import finding_of, read_content, read_results, results_of
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from workloads.spec import Step
 

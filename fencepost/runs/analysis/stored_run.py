@@ -26,8 +26,8 @@ from fencepost.basics.atomic_files import document
 from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.stored_results import read_content, results_of
-from fencepost.runs.results import judging, node_evidence, record
-from fencepost.runs.results.record import Record, Rules
+from fencepost.runs.analysis import judging, node_evidence, record
+from fencepost.runs.analysis.record import Record, Rules
 from fencepost.scenario import Scenario, ScenarioError, adapters, read
 
 #: How much of a history's end to read. Only pending calls complete after the last phase marker.

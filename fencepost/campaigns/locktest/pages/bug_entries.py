@@ -24,7 +24,7 @@ from fencepost.results.entries.descriptions import Recorded, describe
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.results.lock_test import BASICS, Failure, LockTestResult
 from fencepost.results.stored_results import read_results
-from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.analysis.stored_run import StoredRun
 
 
 def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) -> BugEntry:

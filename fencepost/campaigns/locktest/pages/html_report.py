@@ -6,11 +6,11 @@ import re
 from pathlib import Path
 
 from fencepost.basics import vocabulary
-from fencepost.campaigns.locktest.results import summary
-from fencepost.campaigns.locktest.results.search_plots import SearchPlots
+from fencepost.campaigns.locktest.pages import summary
+from fencepost.campaigns.locktest.pages.search_plots import SearchPlots
 from fencepost.output import html
 from fencepost.results.lock_test import LockTestResult
-from fencepost.runs.results import stored_bugs
+from fencepost.runs.analysis import stored_bugs
 
 _MISTAKES = Path(__file__).parents[3] / "docs/reference/mistakes.md"
 

@@ -17,8 +17,8 @@ from cluster.registry import UnknownNameError
 from cluster.systems.base import roles
 from cluster.systems.server import reports_leader
 from cluster.wire import log
-from fencepost.runs.results import grant_writes
-from fencepost.runs.results.record import Rules
+from fencepost.runs.analysis import grant_writes
+from fencepost.runs.analysis.record import Rules
 from fencepost.scenario import Scenario, keepers
 from nemesis.faults.clients import client_name
 from workloads.behaviours import steady

@@ -16,7 +16,7 @@ from fencepost.basics.command_hints import in_store
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
 from fencepost.basics.vocabulary import plain
-from fencepost.campaigns.locktest.results import bug_entries
+from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.findings import accepted
 from fencepost.output.summary import Summary, Table
 from fencepost.results import coverage

@@ -1,1 +1,0 @@
-"""Judges a run, and presents and reads back its outcome."""
