@@ -40,7 +40,7 @@ def test_a_former_name_selects_what_replaced_its_case(pattern, case, selected):
     assert LockTestSpec(only=(pattern,)).selects(case) == selected
 
 
-@pytest.mark.parametrize("release", ["6f05697c", "b43d02c2", "91edf6a2", "f44f4c58", "0cff1da4"])
+@pytest.mark.parametrize("release", ["6f05697c", "b43d02c2", "91edf6a2", "f44f4c58", "0cff1da4", "aeb34fcd"])
 def test_every_released_name_selects_a_case(release):
     """If this fails, add the former name to `fencepost.scenario.renamed_cases`."""
     today = re.findall(r"(?m)^- `([^`]+)`", (ROOT / "docs/reference/cases.md").read_text("utf-8"))

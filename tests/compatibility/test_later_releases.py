@@ -31,6 +31,7 @@ FINDINGS = {
     "91edf6a2": "fe9da992",
     "f44f4c58": "fe9da992",
     "0cff1da4": "fe9da992",
+    "aeb34fcd": "fe9da992",
 }
 THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
 NEWEST = list(THEN.values())[-1]
@@ -108,6 +109,14 @@ def test_a_bug_that_a_suites_test_found_is_still_known(project):
 @each_release
 def test_a_stored_audit_verifies(project):
     done = fencepost("audit", "verify", "audit", cwd=project)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("release", ["aeb34fcd"])
+@pytest.mark.parametrize(("name", "result"), [("passed", "PASSED"), ("failed", "FAILED")])
+def test_a_stored_audit_verifies_with_the_result_of_its_release(project, name, result):
+    assert json.loads((project / "audits" / name / "statement.json").read_text())["predicate"]["result"] == result
+    done = fencepost("audit", "verify", name, cwd=project / "audits")
     assert done.returncode == 0, done.stdout + done.stderr
 
 
