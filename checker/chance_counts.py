@@ -5,13 +5,18 @@ Tests, searches, suites and audits add these counts up with `total`, and ask the
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+
+from checker.faults.traits import Row, traits
+from checker.promise_list import Promise
 
 #: The guarantees, in the order of a table's columns.
 ONE_HOLDER, TOKENS, LOST_LOCK = GUARANTEES = "one holder", "tokens grow", "loss noticed"
 #: Counted beside the kinds of fault. `NO_FAULT` is a history without any, and `ANY` has each call of the others once.
 FAILOVER, FULL_CRASH, NO_FAULT, ANY = "failover", "crash of all nodes", "no fault", "any"
+_ROWS = {NO_FAULT: Row.NO_FAULT, FAILOVER: Row.FAILOVERS, FULL_CRASH: Row.FULL_CRASHES}
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,12 +52,14 @@ class Count:
 class FaultCounts:
     """One kind of fault: how many `times` it took effect, and a count for each guarantee that was checked.
 
-    `reused` counts the locks that were in use before such a fault, and answered a call after it.
+    `reused` counts the locks that were in use before such a fault, and answered a call after it. `ANY` and
+    `NO_FAULT` stand for a whole history, so they also have the chances of each of the lock's `promises`, by its key.
     """
 
     times: int = 0
     reused: int = 0
     guarantees: Mapping[str, Count] = field(default_factory=dict)
+    promises: Mapping[str, int] = field(default_factory=dict)
 
     def __getitem__(self, guarantee: str) -> Count:
         return self.guarantees.get(guarantee, Count())
@@ -60,12 +67,15 @@ class FaultCounts:
     def __add__(self, other: FaultCounts) -> FaultCounts:
         checked = (name for name in GUARANTEES if name in self.guarantees or name in other.guarantees)
         counts = {name: self[name] + other[name] for name in checked}
-        return FaultCounts(self.times + other.times, self.reused + other.reused, counts)
+        promises = Counter(self.promises)
+        promises.update(other.promises)  # unlike +, this keeps those without a chance
+        return FaultCounts(self.times + other.times, self.reused + other.reused, counts, dict(promises))
 
     def waived(self, guarantees: Collection[str]) -> FaultCounts:
         """Return the counts for a lock that need not keep these guarantees."""
         waived = {name: Count(0, self[name].calls, self[name].calls) for name in self.guarantees if name in guarantees}
-        return replace(self, guarantees={**self.guarantees, **waived})
+        promises = dict.fromkeys(self.promises, 0) if waived else self.promises
+        return replace(self, guarantees={**self.guarantees, **waived}, promises=promises)
 
 
 #: By kind of fault.
@@ -79,6 +89,17 @@ def total(counts: Iterable[Chances]) -> dict[str, FaultCounts]:
         for kind, fault in chances.items():
             sums[kind] = sums.get(kind, FaultCounts()) + fault
     return dict(sorted(sums.items()))
+
+
+def row_of(kind: str) -> Row:
+    """Return the row of a kind of fault, or of another event across which chances are counted."""
+    return _ROWS.get(kind, traits(kind).row)
+
+
+def of_promises(chances: Chances) -> dict[Promise, int]:
+    """Return all that the lock promises, each with its chances. It is empty if they were not counted."""
+    counts = sum(chances.values(), FaultCounts()).promises
+    return {promise: counts[promise.key] for promise in Promise if promise.key in counts}
 
 
 def of_exclusion(chances: Chances, kind: str = ANY) -> Count:

@@ -24,6 +24,10 @@ class Plan:
     clients: int | None = None
     scripted: bool = False
     faults: tuple[str, ...] = ()
+    #: The optional calls that the lock offers, "renew" and "lost", whether or not the run makes them.
+    offers: tuple[str, ...] = ()
+    #: False for a lock on files, whose "node" no fault can harm.
+    has_servers: bool = True
 
 
 @dataclass(frozen=True, slots=True)

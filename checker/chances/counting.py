@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from functools import cached_property
 
 from checker.chance_counts import ANY, GUARANTEES, LOST_LOCK, NO_FAULT, ONE_HOLDER, TOKENS, Count, FaultCounts
 from checker.chances import lost_locks, stale_tokens
 from checker.chances.key_calls import KeyCalls, near
 from checker.chances.occasions import Chance, Occasion, Occasions, answered_at
+from checker.chances.promise_counts import RULE_CALLS, PromiseCounts
 from checker.chances.second_holders import SecondHolders
 from checker.claims import sole_holder
 from checker.claims.catalog import CATALOG, missing
@@ -20,7 +22,7 @@ from checker.faults.exemptions import Exemptions
 from checker.grouping import grouped
 from checker.lock.grant_intervals import reentries
 from checker.operations import OPEN, Operation, is_answered, refused, was_leading
-from checker.options import Options
+from checker.options import Options, Plan
 
 #: The claims that report a wrong answer to each guarantee.
 CLAIMS = {one: tuple(name for name, claim in CATALOG.items() if claim.chances == one) for one in GUARANTEES}
@@ -36,7 +38,7 @@ def applies(options: Options) -> bool:
 class Counting:
     """The chances of one history. `events` must include the nemesis's.
 
-    `operations` need only be the `FIRST_CALLS`, and those around the faults; see `checker.columns.near_faults`.
+    `operations` need only be the `RULE_CALLS`, and those around the faults; see `checker.columns.near_faults`.
     """
 
     def __init__(
@@ -54,6 +56,8 @@ class Counting:
         self._tokens_span_keys = options.tokens_span_keys
         self._occasions = Occasions(exemptions.timeline, events, exemptions.impacts.servers)
         checked = {claim for claim in claims if missing(claim, exemptions.promises) is None}
+        self._checked = checked
+        self._plan = options.plan or Plan()
         self._strict = sole_holder.CLAIM in checked
         self.guarantees = [name for name in GUARANTEES if checked.intersection(CLAIMS[name])]
         if LOST_LOCK in self.guarantees and any(map(was_leading, operations)):
@@ -72,21 +76,30 @@ class Counting:
                 if (kind, chance.guarantee, chance.call.index) not in counted:
                     counted.add((kind, chance.guarantee, chance.call.index))
                     counts[kind, chance.guarantee] += chance.counted
-        return {
+        by_kind = {
             kind: FaultCounts(times[kind], reused[kind], {name: counts[kind, name] for name in self.guarantees})
             for kind in sorted(times) or [NO_FAULT]
         }
+        whole = ANY if times else NO_FAULT
+        first = self._operations[:RULE_CALLS]
+        promises = PromiseCounts(first, self._holders, self._occasions, self._exemptions, self._checked)
+        return by_kind | {whole: replace(by_kind[whole], promises=promises.by_key(self._plan, by_kind))}
 
     def chances(self) -> Iterator[Chance]:
         """Yield each call whose answer could have been wrong, once for each fault that it counts for."""
+        if self._occasions.all:
+            return self._across_faults(self._holders)
+        return self._without_faults(self._operations[:FIRST_CALLS], self._holders)
+
+    @cached_property
+    def _holders(self) -> SecondHolders:
         first = self._operations[:FIRST_CALLS]
         grants = (call for call in first if call.f == "acquire" and call.outcome == "ok")
         acquire_ns = min((call.last_time - call.invoke.time for call in grants), default=0)
         # Keepers ask for held locks without a wait, so a lock that has refused none of them can only block.
         has_keepers = any(call.value.get("step") == KEEPER for call in first)
         blocks = has_keepers and not any(map(refused, self._operations))
-        holders = SecondHolders(self._exemptions, self._excuses, acquire_ns, strict=self._strict, blocks=blocks)
-        return self._across_faults(holders) if self._occasions.all else self._without_faults(first, holders)
+        return SecondHolders(self._exemptions, self._excuses, acquire_ns, strict=self._strict, blocks=blocks)
 
     def _without_faults(self, first: Sequence[Operation], holders: SecondHolders) -> Iterator[Chance]:
         until = first[-1].index if len(first) == FIRST_CALLS else OPEN  # a later call may have released a lock

@@ -88,7 +88,7 @@ class KeyCalls:
     @cached_property
     def _released_at(self) -> dict[int, int]:
         """The history position of each grant's first release, by that of the grant."""
-        uses = self._uses.items()
+        uses = self.uses.items()
         return {grant: next((call.index for call in calls if call.f == "release"), OPEN) for grant, calls in uses}
 
     @cached_property
@@ -97,9 +97,10 @@ class KeyCalls:
 
     def during(self, grants: Sequence[Operation], rival: Operation) -> list[Operation]:
         """Return the calls from the first of the grants until their last call, or the end of the rival's."""
-        own = (call for grant in grants for call in self._uses[grant.index])
+        own = (call for grant in grants for call in self.uses[grant.index])
         return self.calls.overlapping(min(grant.index for grant in grants), max(map(answered_at, (rival, *own))))
 
     @cached_property
-    def _uses(self) -> dict[int, list[Operation]]:
+    def uses(self) -> dict[int, list[Operation]]:
+        """The releases, renewals and checks of each grant, by its history position."""
         return calls_by_grant(self.operations)

@@ -71,6 +71,13 @@ class SecondHolders:
             if first is not None and answered_at(first.rival) < until:
                 yield self._chance(key, None, grant, first)
 
+    def kept_out(self, key: KeyCalls, grant: Operation, position: int, time_ns: int) -> Operation | None:
+        """Return the first rival that challenged a lock after a history position and a time, unless it was blind."""
+        first = next(self._challenges(key, grant, position, time_ns), None)
+        if first is None or not self._chance(key, None, grant, first).counted.chances:
+            return None
+        return first.rival
+
     def across(self, key: KeyCalls, occasions: Sequence[Occasion]) -> Iterator[Chance]:
         """Yield a chance for each lock of the key and each of the occasions across which it was challenged."""
         for occasion in occasions:

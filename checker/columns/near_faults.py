@@ -7,16 +7,16 @@ from __future__ import annotations
 
 import numpy as np
 
-from checker.chances.counting import FIRST_CALLS
 from checker.chances.key_calls import GRANTS_AROUND
 from checker.chances.occasions import Occasions
+from checker.chances.promise_counts import RULE_CALLS
 from checker.columns.table import ACQUIRE, NUMBER, OK, Columns, Ints
 from checker.operations import Operation
 
 
 def operations(columns: Columns, occasions: Occasions) -> list[Operation]:
     """Return the first operations, and those around the occasions, in the order of their invocation."""
-    selected = np.arange(len(columns.f)) < FIRST_CALLS
+    selected = np.arange(len(columns.f)) < RULE_CALLS
     moments = np.unique([position for one in occasions.all for position in (one.began, one.in_effect)])
     grants = np.flatnonzero((columns.f == ACQUIRE) & (columns.outcome == OK))
     if len(moments) and len(grants):

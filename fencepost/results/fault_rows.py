@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from checker import chance_counts
 from checker.chance_counts import ANY, Chances, FaultCounts
-from checker.faults.traits import Row, traits
+from checker.faults.traits import Row
 
 NO_FAULT, FAILOVERS = Row.NO_FAULT.value, Row.FAILOVERS.value
 KILLS, PARTITIONS, PAUSES = Row.KILLS.value, Row.PARTITIONS.value, Row.PAUSES.value
@@ -12,17 +12,11 @@ CLOCKS, POWER = Row.CLOCKS.value, Row.POWER.value
 FULL_CRASHES, STOPS = Row.FULL_CRASHES.value, Row.STOPS.value
 CLIENT_KILLS, CLIENT_PAUSES = Row.CLIENT_KILLS.value, Row.CLIENT_PAUSES.value
 ROWS = tuple(row.value for row in Row)
-#: The events that chances are counted across, although they are not kinds of fault.
-_OF_OCCASIONS = {
-    chance_counts.NO_FAULT: Row.NO_FAULT,
-    chance_counts.FAILOVER: Row.FAILOVERS,
-    chance_counts.FULL_CRASH: Row.FULL_CRASHES,
-}
 _LABELS = {Row.REQUESTS.value: "client connections", "lock kept alive": "a lock kept alive by renewals or a session"}
 
 
 def row_of(kind: str) -> str:
-    return _OF_OCCASIONS.get(kind, traits(kind).row).value
+    return chance_counts.row_of(kind).value
 
 
 def row_label(name: str) -> str:

@@ -1,10 +1,10 @@
-"""Says in plain words what the empty cells of the table of chances leave untested."""
+"""Says which promises of a lock had no chance, and what the empty cells of its table leave untested."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, Count
+from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, Count, of_promises
 from fencepost.results.fault_rows import CLIENT_KILLS, CLIENT_PAUSES, NO_FAULT, PARTITIONS, by_row, row_label
 
 #: If more of a fault's challenged locks are blind, the reader is told which timeout would change that.
@@ -15,8 +15,14 @@ _LABELS = {"client clocks": "a clock jump of the current holder"}
 
 def phrases(chances: Chances) -> Iterator[str]:
     """Yield phrases that follow "Not tested:"."""
+    injected = by_row(chances)
+    untested = [promise for promise, count in of_promises(chances).items() if not count]
+    if rules := [promise.topic for promise in untested if promise.row is None]:
+        yield ", ".join(rules)
+    if absent := [promise.topic for promise in untested if promise.row and promise.row.value not in injected]:
+        yield f"faults that did not occur: {', '.join(absent)}"
     faults: dict[str, list[str]] = {}
-    for row, counts in by_row(chances).items():
+    for row, counts in injected.items():
         for guarantee, count in counts.guarantees.items():
             if phrase := _phrase(row, guarantee, count):
                 faults.setdefault(phrase, []).append(_LABELS.get(label := row_label(row), label))

@@ -52,6 +52,8 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
             clients=keepers.all_clients(scenario),
             scripted=scenario.workload.steps is not None,
             faults=tuple(dict.fromkeys(spec.fault for spec in scenario.nemesis)),
+            offers=scenario.workload.asks,
+            has_servers=scenario.system != "files",
         ),
     )
     # A walk ends when the service does not come back, which must not look like a run that passed.

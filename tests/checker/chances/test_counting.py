@@ -69,14 +69,14 @@ def test_the_table_asks_for_a_next_holder_if_a_rival_met_only_the_killed_one():
     lines = acquire(1, 1) + release(2, 1, "info killed") + fault("client-kill", "client-1", 2, 3) + refusal(2.5)
     chances = check("mutual-exclusion", lines).chances
     assert ChanceTable(chances).rows == [["client kills", "none"]]
-    assert ["next holder" in note for note in no_chance.phrases(chances)] == [True]
+    assert any("next holder" in note for note in no_chance.phrases(chances))
 
 
 @pytest.mark.parametrize(("jump_s", "gaps"), [(1, [True]), (3, [])])
 def test_a_clock_jump_before_the_acquire_leaves_only_that_of_a_holder_untested(jump_s, gaps):
     jump = fault("client-clock", "client-1", jump_s, 6, clock="wall", jump=-60 * 10**9)
     chances = check("mutual-exclusion", jump + acquire(2, 1) + refusal(4)).chances
-    assert ["current holder" in note for note in no_chance.phrases(chances)] == gaps
+    assert [True for note in no_chance.phrases(chances) if "current holder" in note] == gaps
 
 
 @pytest.mark.parametrize(("restarted_s", "chances"), [(2.5, 0), (4, 1)])
@@ -133,6 +133,8 @@ def test_a_proven_expiry_passes_and_so_does_a_fault_that_had_a_chance():
 
 @sizes(1, 8)
 def test_long_histories_get_the_same_count_from_the_calls_near_their_faults(histories, tmp_path, monkeypatch):
+    for module in ("chances.counting", "chances.promise_counts", "columns.near_faults"):
+        monkeypatch.setattr(f"checker.{module}.RULE_CALLS", 20)
     for seed in range(histories):
         (file := tmp_path / "s.yaml").write_text(
             f"place: sim\nnodes: 3\nseed: {seed}\ntime_limit: 8s\n"
@@ -145,8 +147,7 @@ def test_long_histories_get_the_same_count_from_the_calls_near_their_faults(hist
         options = Options(plan=Plan(6), tokens_span_keys=seed % 3 == 0)
         whole = checker.check(checker.read(path), options=options).chances
         with monkeypatch.context() as patched:
-            for module in ("checker.chances.counting", "checker.columns.near_faults"):
-                patched.setattr(f"{module}.FIRST_CALLS", 20)
+            patched.setattr("checker.chances.counting.FIRST_CALLS", 20)
             assert checker.check(checker.read(path), options=options).chances == whole
             patched.setattr(checker.History, "of", None)  # the other engine must not take over
             assert check_file(path, options=options, engine=Engine.COLUMNS).chances == whole
