@@ -29,7 +29,7 @@ from cluster.quantities import A_RANGE, format_duration, parse_numbers
 from fencepost import scenario as scenarios
 from fencepost.scenario import container_fields, lock_test, release_artefacts, shipped
 from fencepost.scenario.lock_test import LockTestSpec
-from fencepost.scenario.model import NODES_MAX, Expectation
+from fencepost.scenario.model import NODES_MAX
 from fencepost.scenario.reader import for_test, load_for
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
@@ -136,7 +136,7 @@ class SuiteEntry:
     def _seed(self, scenario: scenarios.Scenario) -> int | None:
         """Return the seed of this run; None to keep the scenario's."""
         # An expected bug may need its seed. A test's seed names its cases, which short nights share out.
-        needs_own = scenario.expect != Expectation() or scenario.reproduces or scenario.test
+        needs_own = scenario.expect.invalid or scenario.reproduces or scenario.test
         if self.seed is not None or needs_own:
             return self.seed
         if not shipped.is_shipped(self.file) and open_yaml(self.file, "a scenario").has_field("seed"):

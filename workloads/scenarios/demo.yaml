@@ -37,4 +37,5 @@ coverage:
   pauses: 1
   clocks: 1
   nodes_with_clients: 5
-expect: valid
+# If the follower is elected while its clock is ahead, it ends leases early.
+expect: {excused: [mutual-exclusion, leases]}
