@@ -16,6 +16,7 @@ Rules.
 7. A timed fault ends as planned, but stays for at least half its duration once it has taken effect. On a busy machine
    its injection, or the wait for its turn, can use up all of it. Timed faults that were planned after its end wait for
    it. A simulation keeps to its plan, so that stored seeds give the same histories.
+8. With `overtime`, late faults may outlast the time limit, and the load goes on for them; see `nemesis.overtime`.
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ from nemesis.injector import (
 )
 from nemesis.kinds import CLIENT_KILL, FAILURES, MESSAGE_FAULTS
 from nemesis.leader_replacement import LeaderReplacement
+from nemesis.overtime import OVERTIME_NS_MAX, Overtime
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Trigger
 from nemesis.step_signals import HEALED, REPLACED, STARTED, TIMEOUT, Signals, on_applied
@@ -107,6 +109,7 @@ class Nemesis:
         clock_bound: ClockBound = EXACT,
         signals: Signals | None = None,
         simulated: bool = False,
+        overtime: bool = False,
     ) -> None:
         self._simulated = simulated
         self._signals = signals or Signals()
@@ -119,6 +122,8 @@ class Nemesis:
         self._ledger = ledger
         self._clock = clock
         self._time_limit_ns = time_limit_ns
+        self._overtime = Overtime(self._plan, time_limit_ns) if overtime else None
+        self._latest_end_ns = time_limit_ns + (OVERTIME_NS_MAX if overtime else 0)
         self._started_ns = 0
         self._active: dict[str, ActiveFault] = {}
         self._has_lost_host = False
@@ -152,6 +157,10 @@ class Nemesis:
     def spares(self, node: str) -> bool:
         """Return whether no active fault hits the node, or takes its links to a majority."""
         return all(self.replacement.spares(active.fault, node) for active in self.active)
+
+    def needs_load(self) -> bool:
+        """Return whether the load must go on beyond its time limit, by rule 8."""
+        return self._overtime is not None and self._overtime.needs_load(self._clock() - self._started_ns)
 
     def resolved(self) -> tuple[FaultSpec, ...]:
         """Return the injected faults as specs for replay, with explicit targets or cuts and their actual times.
@@ -217,9 +226,12 @@ class Nemesis:
     def skip_remaining(self) -> None:
         """Record the faults that never began as skipped. `every` asks for no repeat after the workload's end."""
         elapsed_ns = self._clock() - self._started_ns
+        reason = "the workload ended first"
+        if self._overtime is not None and elapsed_ns >= self._latest_end_ns:
+            reason += f", {OVERTIME_NS_MAX / 1e9:g} s after its time limit; plan fewer faults, or use an idle machine"
         for planned in list(self._unrecorded.values()):
             if planned.spec.every_ns is None or planned.start_ns <= elapsed_ns:
-                self._record_action(planned.id, planned.spec.fault, "skipped", reason="the workload ended first")
+                self._record_action(planned.id, planned.spec.fault, "skipped", reason=reason)
 
     # ---- running one fault
 
@@ -227,6 +239,8 @@ class Nemesis:
         on_applied.set(lambda: self._signal(planned, STARTED))
         if not planned.spec.waits_for or await self._signalled(planned):
             await self._inject_and_heal(planned, on_over)
+        if self._overtime is not None:
+            self._overtime.note_finished(planned, self._clock() - self._started_ns)
         self._signal(planned)
         self._signal(planned, REPLACED)
         self._signal(planned, HEALED)
@@ -314,6 +328,10 @@ class Nemesis:
         try:
             for over in earlier:
                 await over.wait()
+            if self._overtime is not None:
+                async with self._turn(self._injectors[spec.fault]):  # their healings are ahead in this queue
+                    start_ns = self._overtime.earliest_ns(planned.start_ns)
+                await self._sleep_until(start_ns)
             yield
         finally:
             del self._due[own]
@@ -323,7 +341,7 @@ class Nemesis:
         """Return the time of the plan until which a fault that has just taken effect must stay, by rule 7."""
         if self._simulated:
             return 0
-        return min(self._clock() - self._started_ns + planned.spec.for_ns // 2, self._time_limit_ns)
+        return min(self._clock() - self._started_ns + planned.spec.for_ns // 2, self._latest_end_ns)
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:
         """Return the lock that serialises injections and healings; a no-op if the injector needs no serialisation."""
@@ -492,10 +510,10 @@ class Nemesis:
         self._record(NEMESIS, "info", kind, value={"fault": id, "action": action, **more})
 
     def _resolve(self, done: _Done) -> FaultSpec:
-        """Return the fault's spec with its actual times in whole ms, clamped to the time limit: it may run late."""
+        """Return the fault's spec with its actual times in whole ms, clamped to the latest end: it may run late."""
         lasted_ns = max(_whole_ms(done.end_ns - done.start_ns), FOR_NS_MIN)
-        at_ns = min(_whole_ms(done.start_ns - self._started_ns), self._time_limit_ns - FOR_NS_MIN)
-        lasted_ns = min(lasted_ns, self._time_limit_ns - at_ns)
+        at_ns = min(_whole_ms(done.start_ns - self._started_ns), self._latest_end_ns - FOR_NS_MIN)
+        lasted_ns = min(lasted_ns, self._latest_end_ns - at_ns)
         return replace(done.spec, at_ns=at_ns, every_ns=None, for_ns=lasted_ns, when=None)
 
 

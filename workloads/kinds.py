@@ -125,19 +125,20 @@ def build(
     has_objects: bool = False,
     observer: StepObserver | None = None,
     more_keys: Sequence[str] = (),
+    is_extended: Callable[[], bool] = lambda: False,
 ) -> Workload:
     """Build the workload of `spec` for `spec.clients` threads. Every random choice derives from `seed`.
 
     With `gives_back`, clients release their locks at the time limit. Otherwise the final phase must outlast their
     leases. `has_objects` says that the clients are a library's, with lock objects. The final phase also takes
-    `more_keys`.
+    `more_keys`. The clients go on beyond the time limit while `is_extended` returns true.
     """
     kind = _KINDS[spec.kind]
     root = Seed(seed).split("workload")
     threads = range(spec.clients)
     final = partial(recovery, spec, longest_ms=longest_lease_ms(spec), more_keys=more_keys)
     if kind.behaviour is None and spec.steps is None:
-        return Workload(steady.Steady(spec, seed, time_limit_ns), final)
+        return Workload(steady.Steady(spec, seed, time_limit_ns, is_extended), final)
 
     def one(thread: int) -> Generator:
         assert kind.behaviour is not None
@@ -161,7 +162,7 @@ def build(
         resource = Resource(root.split("resource"), spec.write_delay_ms)
         calls = {"write": resource.write, "read": resource.read}
     grace_ns = GRACE_NS if gives_back and spec.steps is None else 0
-    return Workload(time_limit(time_limit_ns, main, grace_ns), final, calls)
+    return Workload(time_limit(time_limit_ns, main, grace_ns, is_extended), final, calls)
 
 
 def _pair(threads: Sequence[int], one: Callable[[int], Generator], root: Seed) -> tuple[Sequence[int], Generator]:

@@ -10,8 +10,9 @@ from cluster.concurrency import DeadlineError, within
 from cluster.places.base import Place
 from cluster.readiness import Readiness, await_ready
 from fencepost.runs import final_phase
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, story
 from fencepost.scenario.model import RECOVER_QUORUM, RECOVERY_NS
+from nemesis.overtime import OVERTIME_NS_MAX
 from workloads import kinds
 from workloads.keepers import CONCLUSION_NS
 
@@ -71,8 +72,16 @@ def stop_budget_s(scenario: Scenario) -> float:
     return float(getattr(places.load(scenario.place), "stop_budget_s", STOP_BUDGET_S))
 
 
+def has_overtime(scenario: Scenario) -> bool:
+    """Return whether the load goes on for late faults. Steps and searches pace their own; a simulation is not slow."""
+    if scenario.workload.steps is not None or story.is_story(scenario):
+        return False
+    return places.loop_factory(scenario.place) is None and not any(spec.is_walk for spec in scenario.nemesis)
+
+
 def main_budget_s(scenario: Scenario) -> float:
-    return scenario.time_limit_ns / 1e9 + DRAIN_S + SLACK_S
+    overtime_ns = OVERTIME_NS_MAX if has_overtime(scenario) else 0
+    return (scenario.time_limit_ns + overtime_ns) / 1e9 + DRAIN_S + SLACK_S
 
 
 def final_budget_s(scenario: Scenario) -> float:

@@ -32,6 +32,7 @@ from fencepost.runs.time_budgets import (
     SLACK_S,
     PhaseError,
     final_budget_s,
+    has_overtime,
     main_budget_s,
     readiness,
     recovery_budget_s,
@@ -53,6 +54,7 @@ from nemesis.replica_monitor import ReplicaMonitor
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import Signals
 from workloads import kinds, script_thread_mapping
+from workloads.generators.combinators import EXTENSION_NS
 from workloads.interpreter import HarnessError, Interpreter
 from workloads.keepers import Keepers
 from workloads.scripted_steps import SIGNAL
@@ -112,6 +114,7 @@ class RecordedPhases:
             has_objects=service.clients.processes is not None,
             observer=self._narrator,
             more_keys=kept.abandoned if kept else (),
+            is_extended=self._is_extended,
         )
         if self._walk is not None:
             self._walk.direct(self._workload.main, earlier)
@@ -156,6 +159,7 @@ class RecordedPhases:
             signals=signals,
             clock_bound=_clock_bound(scenario),
             simulated=not real,
+            overtime=has_overtime(scenario),
         )
         self._witness: Witness | None = None
         if (processes := service.clients.processes) and (witnesses := service.clients.witnesses):
@@ -350,7 +354,7 @@ class RecordedPhases:
         scripted = self._scenario.workload.steps is not None
         time = asyncio.get_running_loop().time
         deadline = time() + main_budget_s(self._scenario)
-        limit = asyncio.create_task(asyncio.sleep(self._scenario.time_limit_ns / 1e9))
+        limit = asyncio.create_task(self._until_time_limit())
         waiting: set[asyncio.Task[Any]] = {load, chaos, stop, limit}
         try:
             while waiting:
@@ -365,6 +369,14 @@ class RecordedPhases:
             return False
         finally:
             limit.cancel()
+
+    async def _until_time_limit(self) -> None:
+        await asyncio.sleep(self._scenario.time_limit_ns / 1e9)
+        while self._is_extended():
+            await asyncio.sleep(EXTENSION_NS / 1e9)
+
+    def _is_extended(self) -> bool:
+        return self._nemesis.needs_load()
 
     async def _end_of(self, task: asyncio.Task[None], budget_s: float, complaint: str) -> None:
         """Wait up to `budget_s` for the task, and record a problem if it fails or times out.

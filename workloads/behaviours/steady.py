@@ -30,7 +30,7 @@ from __future__ import annotations
 import itertools
 import random
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
@@ -76,11 +76,14 @@ class _Node(NodeActivity):
 
 
 class Steady:
-    def __init__(self, spec: WorkloadSpec, seed: int, time_limit_ns: int) -> None:
+    def __init__(
+        self, spec: WorkloadSpec, seed: int, time_limit_ns: int, is_extended: Callable[[], bool] = lambda: False
+    ) -> None:
         self._spec = spec
         self._draws = random.Random(f"{seed}/steady")
         self._end_ns = time_limit_ns
         self._limit_ns = time_limit_ns
+        self._is_extended = is_extended
         self._ending = False
         self._questions_end_ns = 0
         self._rate = spec.rate
@@ -181,7 +184,7 @@ class Steady:
 
     def op(self, ctx: Context) -> Answer:
         now = ctx.time
-        if now >= self._end_ns and not self._ending:
+        if now >= self._end_ns and not self._ending and not self._is_extended():
             self._wind_down(now)
         if self._ending and self._is_done(now):
             return None, self

@@ -5,7 +5,7 @@ Times are in nanoseconds. A time limit starts when its generator is first polled
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from math import ceil
 
@@ -18,6 +18,8 @@ from workloads.generators.seeds import Seed
 NS_PER_S = 1_000_000_000
 #: Later than any time that a generator can wait for.
 _LATE_NS = 1 << 62
+#: A time limit is extended by this much at a time.
+EXTENSION_NS = NS_PER_S // 10
 
 
 def limit(count: int, generator: Generator) -> Generator:
@@ -25,9 +27,14 @@ def limit(count: int, generator: Generator) -> Generator:
     return _Limit(count, generator)
 
 
-def time_limit(duration_ns: int, generator: Generator, grace_ns: int = 0) -> Generator:
-    """Stop the generator after `duration_ns`. Holders may still release their locks for another `grace_ns`."""
-    return _TimeLimit(duration_ns, generator, grace_ns)
+def time_limit(
+    duration_ns: int, generator: Generator, grace_ns: int = 0, is_extended: Callable[[], bool] = lambda: False
+) -> Generator:
+    """Stop the generator after `duration_ns`, or as soon afterwards as `is_extended` returns false.
+
+    Holders may still release their locks for another `grace_ns`.
+    """
+    return _TimeLimit(duration_ns, generator, grace_ns, is_extended)
 
 
 def idle(duration_ns: int) -> Generator:
@@ -84,11 +91,14 @@ class _Pending(Nothing):
 class _TimeLimit(msgspec.Struct, frozen=True):
     duration_ns: int
     inner: Generator
-    grace_ns: int = 0
+    grace_ns: int
+    is_extended: Callable[[], bool]
     end_ns: int | None = None
 
     def op(self, ctx: Context) -> Answer:
         end_ns = ctx.time + self.duration_ns if self.end_ns is None else self.end_ns
+        if ctx.time >= end_ns and self.is_extended():
+            end_ns = ctx.time + EXTENSION_NS
         if ctx.time >= end_ns + self.grace_ns:
             return None, self
         if ctx.time >= end_ns:
@@ -96,7 +106,7 @@ class _TimeLimit(msgspec.Struct, frozen=True):
         answer, inner = self.inner.op(ctx)
         if isinstance(answer, Wait) and (answer.until_ns is None or answer.until_ns > end_ns):
             answer = Wait(end_ns)
-        return answer, _TimeLimit(self.duration_ns, inner, self.grace_ns, end_ns)
+        return answer, self._with(inner, end_ns)
 
     def _release_pending(self, ctx: Context, end_ns: int) -> Answer:
         """Emit the pending releases immediately, and no other ops."""
@@ -106,14 +116,17 @@ class _TimeLimit(msgspec.Struct, frozen=True):
             if not isinstance(answer, Op):
                 break
             if answer.f == "release":
-                return answer, _TimeLimit(self.duration_ns, inner, self.grace_ns, end_ns)
+                return answer, self._with(inner, end_ns)
             free = tuple(thread for thread in free if thread != answer.thread)
         # A waiting acquire may still succeed and need a release.
         return (Wait(end_ns + self.grace_ns) if len(ctx.free) < len(ctx.threads) else None), self
 
     def update(self, ctx: Context, event: Event) -> Generator:
         inner = self.inner.update(ctx, event)
-        return self if inner is self.inner else _TimeLimit(self.duration_ns, inner, self.grace_ns, self.end_ns)
+        return self if inner is self.inner else self._with(inner, self.end_ns)
+
+    def _with(self, inner: Generator, end_ns: int | None) -> _TimeLimit:
+        return _TimeLimit(self.duration_ns, inner, self.grace_ns, self.is_extended, end_ns)
 
 
 class _Stagger(msgspec.Struct, frozen=True):

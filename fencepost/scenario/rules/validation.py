@@ -455,7 +455,9 @@ def resolved(scenario: Scenario, faults: Sequence[FaultSpec]) -> Scenario:
     """
     if places.loop_factory(scenario.place) is not None or story.is_story(scenario):
         return scenario
-    happened = replace(scenario, nemesis=tuple(faults))
+    # On a slow machine the load went on for late faults, and so must the replay's.
+    ends_ns = [(fault.at_ns or 0) + fault.for_ns for fault in faults if fault not in scenario.nemesis]
+    happened = replace(scenario, nemesis=tuple(faults), time_limit_ns=max([scenario.time_limit_ns, *ends_ns]))
     most = coverage_bounds(happened)
     coverage = {
         name: min(demand, most[name].most) if name in most else demand for name, demand in scenario.coverage.items()
