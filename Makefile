@@ -10,7 +10,7 @@ RELEASE = $(BIN)/python -m tests.release $(PARTS) $(if $(SEED),--seed=$(SEED)) $
 # Let Python cache bytecode: each node and command is a process, and takes twice as long to start without it.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-fast test-properties decisions release test-all needs lint docs bench lock lowest clean
+.PHONY: demo test test-fast test-properties decisions mutants release test-all needs lint docs bench lock lowest clean
 
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
@@ -35,6 +35,13 @@ test-properties: .venv/development
 # Rewrites tests/decisions.txt, for all recordings or those in NAMES.
 decisions: .venv/development
 	set -f; $(BIN)/python -m tests.decisions --write $(NAMES)
+
+# Disables conditions of the deciding code, and lists those that no test misses: COUNT of them, drawn from AREAS with
+# SEED, or all in FILES. TESTS narrows the tests, and BUDGET limits their CPU seconds for each mutant.
+mutants: .venv/development
+	$(BIN)/python -m tests.mutants $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
+	  $(if $(AREAS),--areas $(AREAS)) $(if $(FILES),--files $(FILES)) $(if $(TESTS),--tests $(TESTS)) \
+	  $(if $(BUDGET),--budget $(BUDGET))
 
 # Everything that a release must pass, or only its PARTS. It resumes at its failures, unless FRESH is set.
 release: needs

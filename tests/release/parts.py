@@ -74,6 +74,19 @@ OFFLINE = (
     "tests/workloads/test_recipes.py",
     "tests/workloads/test_shipped_scenarios.py",
 )
+#: The tests of verdicts, exemptions, exit codes, acceptances, "fixed" and audits.
+DECIDING = (
+    "tests/checker/",
+    "tests/compatibility/",
+    "tests/fencepost/audit/",
+    "tests/fencepost/commands/",
+    "tests/fencepost/findings/",
+    "tests/fencepost/gates/",
+    "tests/fencepost/locktest/",
+    "tests/fencepost/replays/",
+    "tests/fencepost/runs/",
+    "tests/fencepost/suites/",
+)
 #: Where the live tests with the mark `release` run. The rest of them are `COMMANDS`.
 AREAS = {
     SERVERS: ("tests/cluster/systems/",),
@@ -90,6 +103,14 @@ class Collected(NamedTuple):
     marks: Collection[str]
     fixtures: Collection[str] = ()
 
+    @property
+    def function(self) -> str:
+        return self.id.partition("[")[0]
+
+    @property
+    def is_live(self) -> bool:
+        return "live" in self.marks or "containers" in self.marks
+
 
 def part_of(test: Collected) -> Part:
     if "slow" not in test.marks:
@@ -103,6 +124,11 @@ def part_of(test: Collected) -> Part:
     if "release" in test.marks:
         return next((part for part, paths in AREAS.items() if test.id.startswith(paths)), COMMANDS)
     return OTHERS
+
+
+def offline_tests_of_ci(tests: Collection[Collected]) -> set[str]:
+    """Return the IDs of the tests that mutants meet. The recordings cost too much for that."""
+    return {test.id for test in tests if part_of(test) is QUICK and not test.is_live}
 
 
 def drawn(part: Part, tests: Iterable[Collected], seed: str) -> list[str]:

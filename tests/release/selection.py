@@ -9,6 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.release.parts import Collected
+
+
+def collected(item: pytest.Item) -> Collected:
+    return Collected(item.nodeid, [mark.name for mark in item.iter_markers()], item.fixturenames)
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--list-to", type=Path, metavar="FILE", help="write each test's ID, marks and fixtures as JSON")
@@ -33,5 +39,4 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         listed = set(listing.read_text().splitlines())
         items[:] = [item for item in items if item.nodeid in listed]
     if file := config.getoption("--list-to"):
-        tests = [(item.nodeid, [mark.name for mark in item.iter_markers()], item.fixturenames) for item in items]
-        file.write_text(json.dumps(tests))
+        file.write_text(json.dumps([collected(item) for item in items]))

@@ -1,0 +1,96 @@
+"""The code that decides, by area. Functions that only word or schedule something are left out."""
+
+from typing import NamedTuple
+
+
+class Functions(NamedTuple):
+    """A choice among the functions and methods of a file."""
+
+    names: frozenset[str]
+    are_chosen: bool
+
+    def include(self, name: str) -> bool:
+        return (name in self.names) == self.are_chosen
+
+
+def only(names: str) -> Functions:
+    return Functions(frozenset(names.split()), are_chosen=True)
+
+
+def all_but(names: str) -> Functions:
+    return Functions(frozenset(names.split()), are_chosen=False)
+
+
+ALL = all_but("")
+
+AREAS = {
+    "verdicts": {
+        "checker/chances/verdicts.py": only("applied incomplete"),
+        "checker/check.py": only("check exemptions_of _token_missing settles _settled _wanted columns_suit"),
+        "checker/claims/coverage_floor.py": all_but("_most_frequent_error"),
+        "checker/claims/fencing.py": all_but("finding"),
+        "checker/claims/mutual_exclusion.py": only("check with_exemptions exceeded_clock_error add result"),
+        "checker/columns/claims.py": only("check"),
+        "checker/excuses.py": ALL,
+        "checker/faults/exemptions.py": ALL,
+        "checker/run_ending.py": ALL,
+        "checker/service/judge.py": all_but("_in_order marked exempt"),
+        "fencepost/campaigns/locktest/judging/confirmation.py": all_but("representative_runs rank"),
+        "fencepost/campaigns/locktest/judging/doubts.py": ALL,
+        "fencepost/runs/analysis/judging.py": ALL,
+    },
+    "exit-codes": {
+        "checker/verdict.py": only("_unless_vacuous coverage_short below_floor nothing_judged exit_code violated"),
+        "fencepost/campaigns/locktest/judging/gaps.py": only(
+            "gaps unexercised_rows blind_rows _essential_left_out _skipped_selection _is_impossible _shows_exclusion"
+        ),
+        "fencepost/campaigns/locktest/judging/tolerance.py": ALL,
+        "fencepost/findings/accepted.py": only(
+            "is_overdue holds in_force covers matched _taken _accepting_ids of_violation"
+        ),
+        "fencepost/gates/histories/outcome.py": only("of"),
+        "fencepost/gates/suites/findings_update.py": only("conclude is_known tolerated_as _with_recovered"),
+        "fencepost/gates/suites/sanity_checks.py": ALL,
+        "fencepost/gates/suites/summary.py": only("result result_of claims_with"),
+        "fencepost/results/gap.py": all_but("__str__"),
+        "fencepost/results/of_run.py": only("result_of _doubts below_floor"),
+        "fencepost/results/of_test.py": only("judged _second_verdict _without_failure _open_questions _unconfirmed"),
+        "fencepost/results/result.py": only("decide doubts blocking"),
+        "fencepost/runs/analysis/outcome.py": all_but("to_dict"),
+    },
+    "identity": {
+        "fencepost/findings/filing.py": ALL,
+        "fencepost/findings/passed_stories.py": ALL,
+        "fencepost/results/bugs/bug_marks.py": ALL,
+        "fencepost/results/bugs/same_bug.py": ALL,
+        "fencepost/results/bugs/signature.py": all_but("when"),
+        "fencepost/results/bugs/violations.py": ALL,
+    },
+    "fixed": {
+        "fencepost/campaigns/replays/decision.py": only(
+            "varies varies_by_seed is_search seen clean known_limits is_over result _is_enough as_result"
+        ),
+        "fencepost/campaigns/replays/edits.py": ALL,
+        "fencepost/campaigns/replays/promise_changes.py": ALL,
+        "fencepost/campaigns/replays/trial.py": ALL,
+        "fencepost/findings/finding.py": only("_since gone is_closed state appeared has_returned"),
+        "fencepost/findings/replay_record.py": ALL,
+        "fencepost/gates/suites/finding_replays.py": only("_filed _judged passed _is_telling _limits _replay"),
+        "fencepost/results/bugs/fair_replay.py": ALL,
+        "fencepost/results/evidence.py": ALL,
+    },
+    "audits": {
+        "fencepost/gates/audit/assessment.py": all_but("summary _outcome"),
+        "fencepost/gates/audit/bug_replays.py": only("_fate _replay applied_to _followed"),
+        "fencepost/gates/audit/changed_rules.py": all_but("as_released"),
+        "fencepost/gates/audit/checksums.py": ALL,
+        "fencepost/gates/audit/fault_table.py": only(
+            "basic missing _not_run unchallenged _add_test _add_search _add_run _must_survive_restart _had_a_chance"
+        ),
+        "fencepost/gates/audit/signing.py": only("signer _ssh_keygen"),
+        "fencepost/gates/audit/subject_check.py": ALL,
+        "fencepost/gates/audit/verification.py": all_but("_add_result _legacy_result _derive_legacy"),
+    },
+}
+DEFAULT_AREAS = ("verdicts", "exit-codes", "fixed", "audits")
+FILES = {file: functions for files in AREAS.values() for file, functions in files.items()}
