@@ -366,7 +366,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
         for claim in sorted({*case.guarantees, *checked.violated}):
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)
             verdict = checked.claims[claim].verdict if claim in checked.claims else None
-            if stated is State.BROKEN and verdict != "invalid" and _has_symptom(stored, checked, claim):
+            if stated is State.BROKEN and _has_symptom(stored, checked, claim):
                 continue
             if verdict == "invalid" and stated is State.NOT_PROMISED:
                 limit = f"known limit, the lock does not promise {vocabulary.check(claim)}"
