@@ -74,6 +74,9 @@ def audit_run(
     keep_data: Annotated[
         bool, typer.Option("--keep-data", help="Include the servers' data of failures that may be a server's.")
     ] = False,
+    build: Annotated[
+        bool, typer.Option("--build", help="First build the image, wheel or sdist from this checkout, or else pull it.")
+    ] = False,
 ) -> None:
     """Run a suite against a release artefact and record the result.
 
@@ -97,6 +100,7 @@ def audit_run(
         previous=previous,
         keep_data=keep_data,
         hosts=hosts,
+        build=build,
     )
     terminal.show(audit.summary(out), console)
     raise Finished(audit.assessment.result.exit if strict else audit.assessment.suite.exit)

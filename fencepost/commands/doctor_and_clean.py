@@ -10,6 +10,7 @@ import typer
 from cluster import places
 from cluster.places.docker import engine as docker_engine
 from cluster.places.docker import image_build
+from cluster.places.docker.compose import images as compose_images
 from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.commands.app import (
     EPILOG,
@@ -110,7 +111,8 @@ def build_image(
     """Build the Docker image for nodes, and tag it fencepost/lockd.
 
     `run --place docker` builds it automatically. The base is an official Python image. If that cannot be pulled, the
-    base is built from Debian packages, with a notice.
+    base is built from Debian packages, with a notice. The base is tagged localhost/fencepost-python, for the
+    Dockerfile of a starter project.
     """
     client = docker_engine.connect()
     with terminable():
@@ -119,6 +121,7 @@ def build_image(
         )
     with docker_engine.explained(f"the image {image} could not be tagged"):
         client.images.get(image).tag(image_build.NODES.repository)
+    image_build.tag_base(client, compose_images.PYTHON, print)
     print(f"the node image is {image}")
 
 

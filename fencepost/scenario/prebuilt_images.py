@@ -24,6 +24,8 @@ from cluster.errors import PlaceError
 from fencepost.scenario import container_fields
 from fencepost.scenario.model import Scenario
 
+#: What may be the name of an image.
+REFERENCE = r"[a-z0-9][\w.:/@-]*"
 _DOCKERFILE = re.compile(r"(?i)(.*\.)?(docker|container)file(\..*)?")
 
 
@@ -59,7 +61,7 @@ def of(scenario: Scenario, repository: Path) -> list[Prebuilt]:
     nodes = {entry.partition(":")[0] for entry in deployment.services} or set(services)
     unknown_server = scenario.system == systems.GENERIC or registry.is_own(scenario.system)
     no_other_source = not any("build" in one or _mounts(one, repository) for one in services.values())
-    dockerfiles = [file for file in source_files(repository) if _DOCKERFILE.fullmatch(file.name)]
+    dockerfiles = _dockerfiles(repository)
     unbuilt = {name: str(one["image"]) for name, one in services.items() if "build" not in one}
     found, doubtful, local = [], set(), set()
     for image in dict.fromkeys(one for one in unbuilt.values() if one != images.PYTHON):
@@ -79,6 +81,17 @@ def of(scenario: Scenario, repository: Path) -> list[Prebuilt]:
         Prebuilt(image, own or image in doubtful, time_s, dockerfiles[0] if own and alone else None, image in local)
         for image, own, time_s in found
     ]
+
+
+def needs_starter_base(repository: Path) -> bool:
+    """Return whether a Dockerfile of the repository names the Python image that Fencepost provides."""
+    from cluster.places.docker.compose import images
+
+    return any(images.PYTHON.encode() in file.read_bytes() for file in _dockerfiles(repository))
+
+
+def _dockerfiles(repository: Path) -> list[Path]:
+    return [file for file in source_files(repository) if _DOCKERFILE.fullmatch(file.name)]
 
 
 def _was_built_here(details: Mapping[str, Any]) -> bool | None:

@@ -96,7 +96,7 @@ def _repository(scenario: Scenario) -> str | None:
 
 def _local_image(reference: str) -> Subject | None:
     """Identify an image that the Docker engine has. Nothing is pulled."""
-    if not re.fullmatch(r"[a-z0-9][\w.:/@-]*", reference):
+    if not re.fullmatch(prebuilt_images.REFERENCE, reference):
         return None
     from cluster.places.docker import engine, node_image  # the Docker SDK is slow to import
 

@@ -20,7 +20,7 @@ from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
 from fencepost.campaigns.locktest.clusters import upgrades
-from fencepost.gates.audit import checksums, home_paths, signing, untested
+from fencepost.gates.audit import checksums, home_paths, portable_files, signing, subject_build, untested
 from fencepost.gates.audit.assessment import Assessment, AuditedRun, table_of
 from fencepost.gates.audit.baseline import Baseline
 from fencepost.gates.audit.bug_replays import BugReplays
@@ -53,15 +53,19 @@ def run(
     previous: str | None = None,
     keep_data: bool = False,
     hosts: Path | None = None,
+    build: bool = False,
 ) -> Audit:
     """Run the suite and write the audit. Raises UserError, ScenarioError.
 
     The arguments are validated before anything is written.
     """
     _check_output(out, key)
+    collected = suite.collect(paths, seed, hosts=hosts)
+    own = suite.scenarios_of([entry for entry in collected if not entry.planted]).values()
+    artefact = subject_build.provide(artefact, own, lambda line: console.print(Text(indented(line))), build=build)
     subject, reference = release_artefacts.identify(artefact)
     before = None if baseline is None else Baseline(baseline)
-    planned = _with_subject(suite.collect(paths, seed, hosts=hosts), reference, previous)
+    planned = _with_subject(collected, reference, previous)
     scenarios = [(planned[place], scenario) for place, scenario in suite.scenarios_of(planned).items()]
     if previous is not None:
         _check_upgrade(scenarios, previous)
@@ -146,6 +150,7 @@ def _write(audit: Audit, out: Path, runs: Sequence[index.Run], key: Path | None)
     audit = replace(audit, private=home_paths.remove(out))
     for one in runs:
         _certify(RunFolder(out / audit_folder.RUNS / one.folder))
+    portable_files.tidy(out)
     write_json(out / audit_folder.STATEMENT, audit.statement(checksums.write_sums(out)))
     home_paths.remove(out, audit_folder.STATEMENT)
     if key is not None:

@@ -34,6 +34,11 @@ def _runs(audit: Path) -> list[RunFolder]:
     return [RunFolder(store / run.folder) for run in index.runs(store, keep=False)]
 
 
+def _is_same_image(given: Subject, tested: Subject) -> bool:
+    """Return whether two images have the same layers, settings and commit, which `docker save` and `load` keep."""
+    return bool(given.layers_sha256) and (given.layers_sha256, given.commit) == (tested.layers_sha256, tested.commit)
+
+
 def mismatch(given: Subject, stated: Sequence[str | None], audit: Path) -> str | None:
     """Return why `given` is not what the audit tested, as the rest of a sentence; None if it is.
 
@@ -45,6 +50,8 @@ def mismatch(given: Subject, stated: Sequence[str | None], audit: Path) -> str |
     digests = {given.sha256, *(name.rpartition(":")[2] for name in given.repo_digests)}
     if digests.intersection(stated):
         return None if tested else "is named by the audit, and none of its runs recorded using it"
+    if tested and _is_same_image(given, tested):
+        return None
     difference = f"is not what was audited: it is sha256:{given.sha256!s:.12}, not sha256:{stated[0]!s:.12}"
     if tested and given.same_code(tested):
         return f"{difference}, although its code is the same"

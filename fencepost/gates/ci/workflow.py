@@ -47,7 +47,11 @@ WORKFLOWS = {"github": Path(".github/workflows/fencepost.yml"), "gitlab": Path("
 _GITLAB_INCLUDE = Path("ci/fencepost.gitlab-ci.yml")
 #: A fresh runner builds other layers every night. The label shows when they are the same code.
 _LABEL = "--label org.opencontainers.image.revision=$(git rev-parse HEAD)"
+#: No registry has the image that a starter project is built on.
+_BUILD_BASE = "~/fencepost-venv/bin/fencepost image build"
 _MINUTES_MIN = 10
+#: An audit has no time limit, builds its subject, and may add most of a test to the suite.
+_AUDIT_EXTRA_MINUTES = 60
 #: A generous allowance for starting, recovering and checking one run.
 _OVERHEAD_S = 60
 #: Time for each cluster fault to start one run of a search.
@@ -114,7 +118,7 @@ def _is_ignored(root: Path, name: Path) -> bool:
 
 def _files(provider: str, folder: Path, suite: Path) -> tuple[dict[Path, bytes], list[str]]:
     target, files = WORKFLOWS[provider], {}
-    notes = ["to audit each tag, set the CI variable FENCEPOST_SUBJECT to your image, wheel or project folder"]
+    notes = ["to audit each tag, set the CI variable FENCEPOST_SUBJECT to your image, dist/*.whl or project folder"]
     pipeline = gitlab_pipeline.Pipeline()
     if provider == "gitlab":
         notes.append("create a nightly pipeline schedule in GitLab")
@@ -153,16 +157,17 @@ def _builds(scenarios: Sequence[Scenario]) -> tuple[list[str], list[str]]:
 
     The command that `fencepost.toml` declares for `repro --build` is preferred to a guess.
     """
-    if declared := option_defaults.of("repro", "build"):
-        return [str(declared)], []
     root = Path.cwd()
+    base = [_BUILD_BASE] if prebuilt_images.needs_starter_base(root) else []
+    if declared := option_defaults.of("repro", "build"):
+        return [*base, str(declared)], []
     # Each look at a project runs Compose, and most scenarios share one.
     projects = {(container_fields.for_scenario(one), one.system): one for one in scenarios}
     images = (image for scenario in projects.values() for image in prebuilt_images.of(scenario, root))
     commands = {image.name: image.build_command(root) for image in images if image.own or image.is_local}
-    return [f"{command} {_LABEL}" for command in commands.values() if command], [
-        name for name, command in commands.items() if command is None
-    ]
+    builds = [f"{command} {_LABEL}" for command in commands.values() if command]
+    unbuilt = [name for name, command in commands.items() if command is None]
+    return [*base, *builds] if builds else [], unbuilt
 
 
 def _adapter_entries(
@@ -242,4 +247,5 @@ def _render(
         suite=suite,
         stage=json.dumps(stage),
         minutes=max(_MINUTES_MIN, math.ceil(seconds / 60)),
+        audit_minutes=math.ceil(seconds / 60) + _AUDIT_EXTRA_MINUTES,
     )

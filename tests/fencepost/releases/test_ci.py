@@ -46,9 +46,8 @@ def job(folder, provider):
     steps = workflow["jobs"]["fencepost"]["steps"]
     restore, save = (step for step in steps if "cache" in step.get("uses", ""))
     assert (save["if"], save["with"]["path"]) == ("always()", restore["with"]["path"])
-    return [step["run"] for step in steps if "run" in step and step["name"] != "Audit the release"], save["with"][
-        "path"
-    ]
+    nightly = [step["run"] for step in steps if "run" in step and "== 'push'" not in step.get("if", "")]
+    return nightly, save["with"]["path"]
 
 
 @pytest.mark.slow

@@ -79,7 +79,8 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
     platforms = {
         reference(service): _platform(service) for service in project["services"].values() if _platform(service)
     }
-    private = {tag: reference(builder) for tag, builder in _builders(project).items()}
+    private = {_full_name(PYTHON): PYTHON}  # as a base, it must be provided before the build
+    private |= {tag: reference(builder) for tag, builder in _builders(project).items()}
     private |= {f"service:{name}": reference(service) for name, service in project["services"].items()}
     builds, order = {}, graphlib.TopologicalSorter[str]()
     with tempfile.TemporaryDirectory() as scratch:
