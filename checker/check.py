@@ -14,14 +14,13 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from checker.claims import coverage
-from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
+from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, FOR_HISTORIES, implied, of_family
 from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, shortened
 from checker.faults.fault_scope import nanoseconds
 from checker.faults.known_limits import STATE_LOSSES, declaration
 from checker.history import Event, History, Operation, paused_collector, read
-from checker.operations import LOST
 from checker.options import Options, OptionsError
 from checker.promises import EVERYTHING, Promises, seen_in
 from checker.timeline import Timeline
@@ -40,7 +39,7 @@ CLAIMS = tuple(_CHECKS)
 
 #: The safety claims, which need no nemesis events. They are checked by default, together with `told` if a holder
 #: asked whether it had lost its lock.
-DEFAULT_CLAIMS: tuple[str, ...] = tuple(claim.name for claim in CATALOG.values() if claim.for_histories)
+DEFAULT_CLAIMS: tuple[str, ...] = FOR_HISTORIES
 
 #: Claims that are never `invalid`, whatever the service does.
 NEVER_INVALID = of_family(Family.INFORMATION)
@@ -60,9 +59,7 @@ def check(
     from checker import run_ending, run_warnings
     from checker.chances import counting, verdicts
     from checker.claims import (
-        client_exits,
         coverage_floor,
-        log_messages,
         node_exits,
         release_answers,
         replica_digests,
@@ -79,14 +76,7 @@ def check(
     with paused_collector():
         if not isinstance(history, History):
             history = History.of(history)
-        if claims is DEFAULT_CLAIMS and any(one.f == LOST for one in history.operations):
-            wanted.append("told")
-        if node_exits.CLAIM not in wanted and (node_exits.exits(history.events) or client_exits.exits(history.events)):
-            wanted.append(node_exits.CLAIM)
-        if log_messages.CLAIM not in wanted and log_messages.is_implied(history.events):
-            wanted.append(log_messages.CLAIM)
-        if replica_digests.CLAIM not in wanted and replica_digests.is_implied(history.events, options):
-            wanted.append(replica_digests.CLAIM)
+        wanted += implied(history.events, options, wanted)
         exemptions = exemptions_of(history.operations, Timeline.of(history.events), options)
         timeline, promises = exemptions.timeline, exemptions.promises
         found = coverage.measure(history, timeline)
@@ -292,7 +282,7 @@ def check_file(
     wanted = _wanted(claims, options)
     results = _check_columns(path, wanted, options, engine, jobs)
     if results is None:
-        results = check(read(path), claims if claims is DEFAULT_CLAIMS else wanted, options)
+        results = check(read(path), wanted, options)
     return replace(results, seconds=round(time.perf_counter() - started, 6))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from checker.claims import asserted
-from checker.claims.catalog import CATALOG, OF_NODES, rank
+from checker.claims.catalog import CATALOG, EXCLUSION, OF_NODES, OF_ONE_CALL, rank
 from checker.claims.claim import Family, Severity
 from checker.faults import unseen_syncs
 from checker.verdict import Finding, Results, Verdict
@@ -18,6 +18,18 @@ def severity_of(claim: str) -> Severity:
 
 def is_safety(claim: str) -> bool:
     return severity_of(claim) is Severity.SAFETY
+
+
+def gravity(claim: str) -> int:
+    """Return 3 for too many holders, 2 if the lock is otherwise unsafe, 1 if only an answer is, and otherwise 0.
+
+    A known bug never covers a graver symptom of itself.
+    """
+    if not is_safety(claim):
+        return 0
+    if claim in EXCLUSION:
+        return 3
+    return 1 if claim in OF_ONE_CALL else 2
 
 
 def worst_first(claim: str) -> tuple[bool, int]:

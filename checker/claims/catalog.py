@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -11,6 +12,9 @@ from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS
 from checker.claims.claim import AuditColumn, Case, ClaimRecord, Family, PublishedColumn, Severity, Subject
 from checker.faults.known_limits import Symptom
 from checker.faults.threats import SLEEPING_WAITER
+from checker.history import Event
+from checker.operations import LOST
+from checker.options import Options
 from checker.promises import Promises
 from checker.verdict import COVERAGE, ClaimResult
 
@@ -63,6 +67,23 @@ _TWO_TRUSTED = (
 
 #: The meaning of an overlap for a lock that never expires.
 MEANING_WITHOUT_LEASE = ("Until the holder releases the lock, no other client may get it.", _TWO_TRUSTED)
+
+
+def _holder_asked(events: Sequence[Event], _options: Options, selected: Collection[str]) -> bool:
+    """Return whether a holder asked if it had lost its lock, unless the caller has narrowed the default checks."""
+    return set(FOR_HISTORIES) <= set(selected) and any(event.f == LOST for event in events)
+
+
+def _process_exited(events: Sequence[Event], _options: Options, _selected: Collection[str]) -> bool:
+    return bool(claims.node_exits.exits(events) or claims.client_exits.exits(events))
+
+
+def _logs_were_read(events: Sequence[Event], _options: Options, _selected: Collection[str]) -> bool:
+    return claims.log_messages.is_implied(events)
+
+
+def _replicas_were_read(events: Sequence[Event], options: Options, _selected: Collection[str]) -> bool:
+    return claims.replica_digests.is_implied(events, options)
 
 
 def _mutual_exclusion(case: Case) -> ClaimResult:
@@ -124,7 +145,7 @@ _RECORDS = (
             tokens_dense=case.options.tokens_dense,
         ),
         severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=14,
-        for_histories=True, for_libraries=False, at_once=True,
+        for_histories=True, for_libraries=False, implied=None, at_once=True,
         one_holder=True, by_tokens=True, by_clocks=False, unless=None,
         symptoms={None: Symptom.FORGOTTEN_CALL}, unprovable=None,
         chances=None, audited=AuditColumn.ANSWERS, published=None,
@@ -141,7 +162,7 @@ _RECORDS = (
         name="mutual-exclusion",
         check=_mutual_exclusion,
         severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=1,
-        for_histories=True, for_libraries=True, at_once=True,
+        for_histories=True, for_libraries=True, implied=None, at_once=True,
         one_holder=True, by_tokens=False, by_clocks=True, unless=None,
         symptoms={None: Symptom.LOST_GRANT}, unprovable=None,
         chances=ONE_HOLDER, audited=AuditColumn.ONE_HOLDER, published=PublishedColumn.ONE_HOLDER,
@@ -155,7 +176,7 @@ _RECORDS = (
         name="permits",
         check=lambda case: claims.semaphore_permits.check(case.settled.history, case.narrator, case.exemptions),
         severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=2,
-        for_histories=False, for_libraries=True, at_once=False,
+        for_histories=False, for_libraries=True, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=True,
         unless=lambda promises: "the lock is not a semaphore" if promises.permits == 1 else None,
         symptoms={None: Symptom.LOST_GRANT}, unprovable=NOT_COVERED,
@@ -173,7 +194,7 @@ _RECORDS = (
         name="read-write",
         check=lambda case: claims.read_write.check(case.settled.history, case.narrator, case.exemptions),
         severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=3,
-        for_histories=False, for_libraries=True, at_once=True,
+        for_histories=False, for_libraries=True, implied=None, at_once=True,
         one_holder=False, by_tokens=False, by_clocks=True,
         unless=lambda promises: None if promises.shared else "the lock is not a read-write lock",
         symptoms={None: Symptom.LOST_GRANT}, unprovable=NOT_COVERED,
@@ -193,7 +214,7 @@ _RECORDS = (
             case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys, prefilter=case.prefilter
         ),
         severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=11,
-        for_histories=True, for_libraries=True, at_once=True,
+        for_histories=True, for_libraries=True, implied=None, at_once=True,
         one_holder=True, by_tokens=True, by_clocks=False, unless=None,
         symptoms={"duplicate": Symptom.STALE_TOKEN, "order": Symptom.STALE_TOKEN}, unprovable=None,
         chances=TOKENS, audited=AuditColumn.TOKENS, published=PublishedColumn.TOKENS,
@@ -210,7 +231,7 @@ _RECORDS = (
         name="resource",
         check=lambda case: claims.guarded_resource.check(case.history, case.narrator),
         severity=Severity.SAFETY, family=Family.DATA, subject=Subject.LOCK, rank=5,
-        for_histories=True, for_libraries=True, at_once=False,
+        for_histories=True, for_libraries=True, implied=None, at_once=False,
         one_holder=True, by_tokens=False, by_clocks=False,
         unless=_unfenced,
         symptoms={}, unprovable=None,
@@ -238,7 +259,7 @@ _RECORDS = (
             late_s_max=case.options.late_s_max,
         ),
         severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=8,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=True, by_tokens=True, by_clocks=True, unless=None,
         symptoms={None: Symptom.FORGOTTEN_CALL}, unprovable=None,
         chances=None, audited=AuditColumn.OTHER, published=None,
@@ -252,7 +273,7 @@ _RECORDS = (
         name="ghosts",
         check=lambda case: claims.ghost_locks.check(case.history, case.narrator, case.time),
         severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=12,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={"not-had": Symptom.LINGERING_GRANT}, unprovable=None,
         chances=None, audited=AuditColumn.SERVES, published=None,
@@ -273,7 +294,7 @@ _RECORDS = (
             late_s_max=case.options.late_s_max,
         ),
         severity=Severity.SAFETY, family=Family.STATE, subject=Subject.LOCK, rank=UNRANKED,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=_replicas_were_read, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable="the check depends on the nodes' logs, which are not part of the history",
         chances=None, audited=AuditColumn.OTHER, published=None,
@@ -287,7 +308,7 @@ _RECORDS = (
         name="recovery",
         check=_recovery,
         severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=13,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={"stuck": Symptom.LINGERING_GRANT},
         unprovable="the check depends on a recovery time that the runner measured",
@@ -306,7 +327,7 @@ _RECORDS = (
             case.exemptions,
         ),
         severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.NODE, rank=UNRANKED,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=_process_exited, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable="the check depends on the state of processes, which the runner observed",
         chances=None, audited=AuditColumn.SERVES, published=None,
@@ -323,7 +344,7 @@ _RECORDS = (
         name="progress",
         check=_progress,
         severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=UNRANKED,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable=NOT_COVERED,
         chances=None, audited=AuditColumn.SERVES, published=None,
@@ -347,7 +368,7 @@ _RECORDS = (
             recovery_ns=case.exemptions.recovery_ns,
         ),
         severity=Severity.AVAILABILITY, family=Family.FAIRNESS, subject=Subject.LOCK, rank=UNRANKED,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=True, by_tokens=True, by_clocks=False,
         unless=lambda promises: None if promises.fair else "the lock does not promise to serve waiters in order",
         symptoms={None: Symptom.FORGOTTEN_CALL}, unprovable=NOT_COVERED,
@@ -362,7 +383,7 @@ _RECORDS = (
         name="beliefs",
         check=lambda case: claims.believed_overlaps.check(case.history, case.narrator),
         severity=Severity.SAFETY, family=Family.INFORMATION, subject=Subject.LOCK, rank=UNRANKED,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=True, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable="the check only counts overlaps, and is never violated",
         chances=None, audited=AuditColumn.OTHER, published=None,
@@ -376,7 +397,7 @@ _RECORDS = (
         name="available",
         check=_available,
         severity=Severity.AVAILABILITY, family=Family.LIVENESS, subject=Subject.LOCK, rank=6,
-        for_histories=False, for_libraries=True, at_once=False,
+        for_histories=False, for_libraries=True, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms=dict.fromkeys(("free-key", SLEEPING_WAITER, "stuck"), Symptom.LINGERING_GRANT),
         unprovable=NOT_COVERED,
@@ -393,7 +414,7 @@ _RECORDS = (
             partial(claims.lost_lock.check, case.history, case.narrator, case.time)
         ),
         severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.CALL, rank=7,
-        for_histories=False, for_libraries=True, at_once=False,
+        for_histories=False, for_libraries=True, implied=_holder_asked, at_once=False,
         one_holder=True, by_tokens=False, by_clocks=False, unless=None,
         symptoms={None: Symptom.WRONG_ANSWER}, unprovable=NOT_COVERED,
         chances=LOST_LOCK, audited=AuditColumn.ANSWERS, published=PublishedColumn.LOSS,
@@ -409,7 +430,7 @@ _RECORDS = (
             partial(claims.release_answers.check, case.history, case.narrator, case.exemptions)
         ),
         severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.CALL, rank=9,
-        for_histories=False, for_libraries=True, at_once=False,
+        for_histories=False, for_libraries=True, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={None: Symptom.WRONG_ANSWER}, unprovable=NOT_COVERED,
         chances=None, audited=AuditColumn.ANSWERS, published=PublishedColumn.RELEASE,
@@ -423,7 +444,7 @@ _RECORDS = (
         name="timely",
         check=lambda case: case.time.judge(partial(claims.acquire_timeouts.check, case.history, case.narrator)),
         severity=Severity.AVAILABILITY, family=Family.ANSWERS, subject=Subject.CALL, rank=10,
-        for_histories=False, for_libraries=True, at_once=False,
+        for_histories=False, for_libraries=True, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={None: Symptom.MISTIMED_WAIT}, unprovable=NOT_COVERED,
         chances=None, audited=AuditColumn.OTHER, published=PublishedColumn.WAIT,
@@ -437,7 +458,7 @@ _RECORDS = (
         name="errors",
         check=lambda case: case.time.judge(partial(claims.unexpected_exceptions.check, case.history, case.narrator)),
         severity=Severity.AVAILABILITY, family=Family.ANSWERS, subject=Subject.CALL, rank=UNRANKED,
-        for_histories=False, for_libraries=True, at_once=False,
+        for_histories=False, for_libraries=True, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable=NOT_COVERED,
         chances=None, audited=AuditColumn.OTHER, published=None,
@@ -453,7 +474,7 @@ _RECORDS = (
             case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive
         ),
         severity=Severity.SAFETY, family=Family.DATA, subject=Subject.LOCK, rank=4,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=True, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable=NOT_COVERED,
         chances=None, audited=AuditColumn.OTHER, published=PublishedColumn.ONE_HOLDER,
@@ -469,7 +490,7 @@ _RECORDS = (
         name="asserted",
         check=lambda case: claims.asserted.check(case.history, case.narrator),
         severity=Severity.SAFETY, family=Family.ANSWERS, subject=Subject.LOCK, rank=UNRANKED,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable="the check depends on what the scenario expects of its steps",
         chances=None, audited=AuditColumn.OTHER, published=None,
@@ -483,7 +504,7 @@ _RECORDS = (
         name="logs",
         check=lambda case: claims.log_messages.check(case.history.events, case.timeline),
         severity=Severity.AVAILABILITY, family=Family.LOGS, subject=Subject.NODE, rank=UNRANKED,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=_logs_were_read, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable="the check depends on the nodes' logs, which are not part of the history",
         chances=None, audited=AuditColumn.OTHER, published=None,
@@ -504,7 +525,7 @@ _RECORDS = (
             ),
         ),
         severity=Severity.SAFETY, family=Family.INFORMATION, subject=Subject.LOCK, rank=UNRANKED,
-        for_histories=False, for_libraries=False, at_once=False,
+        for_histories=False, for_libraries=False, implied=None, at_once=False,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable="the check only counts what the run did",
         chances=None, audited=AuditColumn.OTHER, published=None,
@@ -520,7 +541,7 @@ _RECORDS = (
             case.history, case.narrator, case.exemptions.strict, case.promises.permits
         ),
         severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=0,
-        for_histories=False, for_libraries=False, at_once=True,
+        for_histories=False, for_libraries=False, implied=None, at_once=True,
         one_holder=False, by_tokens=False, by_clocks=False, unless=None,
         symptoms={}, unprovable=NOT_COVERED,
         chances=ONE_HOLDER, audited=AuditColumn.ONE_HOLDER, published=None,
@@ -544,6 +565,12 @@ def of_family(family: Family) -> tuple[str, ...]:
     return tuple(claim.name for claim in _RECORDS if claim.family is family)
 
 
+def implied(events: Sequence[Event], options: Options, selected: Collection[str]) -> list[str]:
+    """Return the claims that a history adds to the `selected` ones. Selecting more never removes one."""
+    others = (claim for claim in _RECORDS if claim.name not in selected)
+    return [claim.name for claim in others if claim.implied and claim.implied(events, options, selected)]
+
+
 def rank(claim: str) -> int:
     """Return the claim's place in the order of explanation; a name from another release comes last."""
     return CATALOG[claim].rank if claim in CATALOG else UNRANKED
@@ -557,6 +584,7 @@ def missing(claim: str, promises: Promises) -> str | None:
 #: The claims that are violated when a lock has more holders than it allows.
 EXCLUSION = of_family(Family.EXCLUSION)
 
+FOR_HISTORIES = tuple(claim.name for claim in _RECORDS if claim.for_histories)
 BY_TOKENS = tuple(claim.name for claim in _RECORDS if claim.by_tokens)
 OF_ONE_HOLDER = tuple(claim.name for claim in _RECORDS if claim.one_holder)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 from typing import TYPE_CHECKING
@@ -11,7 +11,7 @@ import msgspec
 
 from checker.explain.finding_messages import FindingBuilder
 from checker.faults.known_limits import Symptom
-from checker.history import History
+from checker.history import Event, History
 from checker.options import Options
 from checker.promises import Promises
 from checker.timeline import Timeline
@@ -148,6 +148,8 @@ class ClaimRecord(Claim):
     #: Whether it is checked by default: for any history, which may have no nemesis events, and for a library.
     for_histories: bool
     for_libraries: bool
+    #: Whether a history's events add it to the claims that were asked for; None if they never do.
+    implied: Callable[[Sequence[Event], Options, Collection[str]], bool] | None
     #: Whether a report may describe two grants that its finding cites as held at once.
     at_once: bool
     #: What a known limit must allow in order to excuse a finding, by the finding's kind. None stands for any kind.

@@ -14,19 +14,16 @@ import numpy as np
 
 from checker import run_warnings
 from checker.claims import (
-    client_exits,
     coverage,
     coverage_floor,
     fencing,
     guarded_resource,
     linearizable,
-    log_messages,
     mutual_exclusion,
-    node_exits,
     recovery,
-    replica_digests,
     waits,
 )
+from checker.claims.catalog import implied
 from checker.columns import sweep as column_sweep
 from checker.columns.cross_key_tokens import Locks
 from checker.columns.failing_series import may_have_outage
@@ -68,13 +65,8 @@ TASKS_PER_PROCESS = 4
 def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int = 1) -> Results:
     """Check the `wanted` claims, which must be in `COLUMN_CLAIMS`, using `jobs` processes."""
     timeline = Timeline.of(columns.others)
-    if (
-        node_exits.exits(columns.others)
-        or client_exits.exits(columns.others)
-        or log_messages.is_implied(columns.others)
-        or replica_digests.is_implied(columns.others, options)
-    ):
-        raise UnsupportedHistoryError("a process exited by itself, or logs or replicas were read")
+    if implied(columns.others, options, wanted):
+        raise UnsupportedHistoryError("the history implies further checks")
     if options.promises is not None and any(declared_shifts(timeline, options.promises)):
         raise UnsupportedHistoryError("a clock jump is a known limit of the lock")
     if recovery.CLAIM in wanted and (options.across_keys or options.must_serve or any(waits.recorded(columns.others))):

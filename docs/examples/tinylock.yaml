@@ -9,4 +9,4 @@ nemesis:
   - {fault: kill, target: all, at: 1500ms, every: 2s, for: 500ms}
 checks: [linearizable, mutual-exclusion, fencing, recovery, beliefs]
 coverage: {operations: 100, kills: 2}
-expect: {invalid: [fencing]}
+expect: {invalid: [fencing], tolerated: [mutual-exclusion]}

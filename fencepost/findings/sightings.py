@@ -22,7 +22,6 @@ from fencepost.findings.finding import StoryRun, SuiteRunCounts, TrackedBug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.signature import TEST_KINDS, Signature, lock_of
 from fencepost.results.of_run import below_floor
-from fencepost.results.stored_results import results_of
 from fencepost.runs.analysis import stored_bugs
 from fencepost.runs.analysis.outcome import Status
 from fencepost.runs.analysis.result_entry import SuiteRun
@@ -119,6 +118,7 @@ class Sighting:
             yield Sighting(self.place, self.entry, example, number, (self.place, bug.id), part.is_searched), part
 
     def _to_file(self, shown: list[Bug]) -> list[Bug]:
+        shown = [violation for violation in shown if violation.claim not in self.entry.expected_violations]
         # The first violation of a finding becomes its example and its story.
         shown = sorted(shown, key=lambda violation: (violation.repeat, rank(violation.claim)))
         if self.is_replay:
@@ -139,7 +139,7 @@ class Sighting:
     def ran_scenario_of(self, finding: TrackedBug) -> bool:
         """Return whether this run exercised a scenario that has shown the finding, on the same lock."""
         entry = self.entry
-        exercised = entry.status in _VERDICTS and not below_floor(entry.results) and not entry.planted
+        exercised = entry.status in _VERDICTS and not below_floor(entry.checked) and not entry.planted
         return exercised and entry.name in finding.scenarios and self.lock[1] == finding.signature.library
 
     def would_show(self, finding: TrackedBug) -> bool:
@@ -149,7 +149,7 @@ class Sighting:
         if any(self._test.get(omitted) for omitted in ("left_out", "unsupported")):
             return False
         if self._test.get("failures"):
-            findings = (found for claim in results_of(self.entry.results).claims.values() for found in claim.findings)
+            findings = (found for claim in self.entry.checked.claims.values() for found in claim.findings)
             return all(found.verdict is not Verdict.UNKNOWN for found in findings)
         claim = ((self.entry.results or {}).get("claims") or {}).get(finding.signature.claim) or {}
         judged = claim.get("verdict") in (Verdict.VALID, Verdict.INVALID)

@@ -52,6 +52,8 @@ class Gap:
     reason: str
     #: Whether the user has accepted it. It then leaves the verdict open, but does not fail the command.
     tolerated: bool = False
+    #: The check that it leaves open, if it is about one.
+    claim: str = ""
 
     def __str__(self) -> str:
         return self.reason if self.kind in (Kind.DETAIL, Kind.NOTE) else f"{self.kind.label.lower()}: {self.reason}"

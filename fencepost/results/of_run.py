@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from checker import judged_summary, story
 from checker.claims import release_answers, unexpected_exceptions
@@ -17,7 +19,12 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
-from fencepost.results.stored_results import AnyResults, results_of
+
+if TYPE_CHECKING:  # `check` reads no scenario
+    from fencepost.scenario.model import Expectation
+
+#: Why a bug that its scenario expects is tolerated.
+EXPECTED = "the scenario expects it"
 
 
 def result_of(results: Results | None, failure: str | None = None, interrupted: str | None = None) -> Result:
@@ -38,9 +45,22 @@ def result_of(results: Results | None, failure: str | None = None, interrupted: 
     return Result(bugs, [*gaps, *_doubts(results), *_limits(results), *outages], results.chances)
 
 
-def caveats(results: AnyResults) -> tuple[str, ...]:
-    """Return the `caveats` of a run as JSON files list them, given its results or its `results.json`."""
-    return tuple(gap.reason for gap in _limits(results_of(results)))
+def as_expected(result: Result, results: Results, expect: Expectation) -> Result:
+    """Return a run's result as a suite sees it: what its scenario expects is tolerated, and must not be missing."""
+    accounted_for = expect.accounts_for(results)
+    bugs = [replace(bug, tolerated=EXPECTED) if bug.claim in accounted_for else bug for bug in result.bugs]
+    gaps = [replace(gap, tolerated=gap.claim in accounted_for) for gap in result.gaps]
+    if expect.is_shown_by(results):
+        # The signal still leaves its suite incomplete.
+        gaps = [gap for gap in gaps if gap.kind is not Kind.INCOMPLETE]
+    elif expect.invalid:
+        gaps.append(Gap(Kind.UNMET, f"expected a violation of {vocabulary.checks(expect.invalid)}"))
+    return replace(result, bugs=bugs, gaps=gaps)
+
+
+def caveats(results: Results) -> tuple[str, ...]:
+    """Return the `caveats` of a run as JSON files list them."""
+    return tuple(gap.reason for gap in _limits(results))
 
 
 def _first_finding(results: Results, name: str) -> str:
@@ -54,14 +74,14 @@ def _doubts(results: Results) -> Iterator[Gap]:
     for finding in missed:
         is_default = finding.data.get("kind") == BELOW_FLOOR and finding.data.get("demand") != story.DEMAND
         if not (is_default and results.violated):  # a violation ends a run early
-            yield Gap(Kind.TOO_LITTLE, finding.message)
+            yield Gap(Kind.TOO_LITTLE, finding.message, claim=COVERAGE)
     if results.coverage_short and not missed:
-        yield Gap(Kind.TOO_LITTLE, "a minimum was missed")
+        yield Gap(Kind.TOO_LITTLE, "a minimum was missed", claim=COVERAGE)
     # Too little activity explains why checks are undecided.
     undecided = Kind.TOO_LITTLE if results.below_floor and not results.violated else Kind.UNDECIDED
     for name, claim in results.claims.items():
         if claim.verdict is Verdict.UNKNOWN and name != COVERAGE:
-            yield Gap(undecided, _first_finding(results, name))
+            yield Gap(undecided, _first_finding(results, name), claim=name)
     if results.nothing_judged:
         yield Gap(undecided, "nothing was checked")
 
@@ -114,12 +134,12 @@ class CaveatCounts:
         return {self._examples[kind]: runs for kind, runs in self._runs.most_common()}
 
 
-def below_floor(results: AnyResults) -> dict[str, str]:
+def below_floor(results: Results) -> dict[str, str]:
     """Return the coverage minimums that a run missed, each with the reason.
 
     These are the least activity that a run needs to pass, such as `grants`.
     """
-    coverage = results_of(results).claims.get(COVERAGE)
+    coverage = results.claims.get(COVERAGE)
     causes: dict[str, str] = {}
     for finding in () if coverage is None else coverage.findings:
         if finding.data.get("kind") == BELOW_FLOOR:

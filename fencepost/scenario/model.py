@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from checker.promises import ConnectsTo, Quorum
+from checker.severity import gravity
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
 from cluster.address import split_address
 from cluster.container_spec import Deployment
@@ -28,7 +29,10 @@ _Part = TypeVar("_Part", Step, FaultSpec)
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """The expected verdict: valid, or a violation of at least the claims in `invalid`.
+    """The expected verdict: valid, or a violation of all the claims in `invalid`.
+
+    The claims in `tolerated` may be violated beside those. One bug usually violates several claims, so the two lists
+    also cover any claim that is no graver than one of theirs.
 
     `excused` lists claims whose assumptions the scenario breaks on purpose. Those may be unknown, but only for that
     reason; all other claims must be valid.
@@ -36,15 +40,43 @@ class Expectation:
 
     invalid: tuple[str, ...] = ()
     excused: tuple[str, ...] = ()
+    tolerated: tuple[str, ...] = ()
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        """The claims that must or may fail."""
+        return *self.invalid, *self.tolerated
+
+    def covers(self, claim: str) -> bool:
+        """Return whether the claim may fail beside the expected violation."""
+        return any(gravity(claim) <= gravity(named) for named in self.named)
+
+    def tolerating(self, claims: Iterable[str]) -> Expectation:
+        """Return the expectation with these claims covered too. One that expects no violation stays as it is."""
+        if not self.invalid:
+            return self
+        graver = [claim for claim in claims if not self.covers(claim)]
+        return replace(self, tolerated=(*self.tolerated, *graver))
+
+    def is_shown_by(self, results: Results) -> bool:
+        """Return whether a violation is expected, and the results have it."""
+        return bool(self.invalid) and set(self.invalid) <= set(results.violated)
+
+    def accounts_for(self, results: Results) -> set[str]:
+        """Return the claims that need not be valid in these results."""
+        if self.is_shown_by(results):
+            # A run that has found its bug has done enough.
+            return {COVERAGE, *filter(self.covers, results.claims)}
+        return {name for name, result in results.claims.items() if name in self.excused and _excusable(result)}
 
     def met_by(self, results: Results) -> bool:
         """Return whether the results match the expectation. A valid run with too little coverage does not."""
-        if self.invalid:
-            return set(self.invalid) <= set(results.violated)
-        return not results.nothing_judged and all(
-            result.verdict in (Verdict.VALID, *NEUTRAL) or (name in self.excused and _excusable(result))
-            for name, result in results.claims.items()
-        )
+        if results.nothing_judged:
+            return False
+        if self.invalid and not self.is_shown_by(results):
+            return False
+        not_valid = {name for name, result in results.claims.items() if result.verdict not in (Verdict.VALID, *NEUTRAL)}
+        return not_valid <= self.accounts_for(results)
 
 
 def _excusable(result: ClaimResult) -> bool:

@@ -497,12 +497,15 @@ def _coverage(item: Item) -> dict[str, int]:
 
 def _expectation(item: Item) -> Expectation:
     if item.is_mapping():
-        fields = item.fields(("invalid", "excused"))
+        fields = item.fields(("invalid", "excused", "tolerated"))
+        if "tolerated" in fields and "invalid" not in fields:
+            raise InvalidValueError("tolerated without invalid", "invalid too, with the checks that must fail")
         if "excused" in fields and "invalid" not in fields:
             return Expectation(excused=fields.get("excused", _claims, NO_CLAIMS))
         if "excused" in fields:
             raise InvalidValueError("both invalid and excused", "one of them")
-        return Expectation(fields.need("invalid", _claims, NO_CLAIMS, "a list of checks"))
+        invalid = fields.need("invalid", _claims, NO_CLAIMS, "a list of checks")
+        return Expectation(invalid, tolerated=fields.get("tolerated", _claims, NO_CLAIMS))
     remedy = "valid, {invalid: [checks]} or {excused: [checks]}"
     if item.text(remedy) != "valid":
         raise InvalidValueError(item.found(), remedy)

@@ -126,6 +126,8 @@ class SuiteEntry:
             version=self.version,
             server_version=self.server_version,
         )
+        if self.planted:  # a deliberate bug may do any harm, and none is graver than two holders
+            scenario = replace(scenario, expect=scenario.expect.tolerating(["mutual-exclusion"]))
         if self.budget_ns is not None and (test := scenario.test) is not None:
             budget_ns = min(self.budget_ns, test.budget_ns or self.budget_ns)
             scenario = replace(scenario, test=replace(test, budget_ns=budget_ns, first=self.first))

@@ -104,7 +104,7 @@ def to_yaml(plain: dict[str, Any]) -> str:
 
 def _expectation(expect: Expectation) -> Any:
     if expect.invalid:
-        return {"invalid": list(expect.invalid)}
+        return non_empty(invalid=list(expect.invalid), tolerated=list(expect.tolerated))
     return {"excused": list(expect.excused)} if expect.excused else "valid"
 
 

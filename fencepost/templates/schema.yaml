@@ -126,6 +126,7 @@ assumptions:
   settle: settle | Whether the nodes' log resolves calls of unknown outcome.
 expectation:
   invalid: check[] | The checks that must fail.
+  tolerated: check[] | More severe checks that may fail beside those in `invalid`.
   excused: check[] | The checks that may be undecided, because a fault breaks an assumption.
 reproduces:
   bug: text | What went wrong first, such as `lost grant`.

@@ -11,4 +11,4 @@ nemesis:
   - {fault: disk-restore, target: all, age: 3s, at: 6s, for: 1s}
 checks: [linearizable, mutual-exclusion, fencing, resource, agreement, recovery, beliefs]
 coverage: {operations: 100, files: 1}
-expect: {invalid: [linearizable, fencing, agreement]}
+expect: {invalid: [linearizable, fencing, agreement], tolerated: [mutual-exclusion]}

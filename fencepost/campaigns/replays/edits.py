@@ -127,9 +127,11 @@ def _unpromised(scenario: Scenario) -> set[str]:
 
 def _withdrawn_checks(story: Scenario, current: Scenario, bug: Reproduces) -> Iterator[str]:
     own = set(bug.checks)
-    if own and own <= set(story.checks) - {*current.checks, asserted.CLAIM}:
+    if not own:
+        return
+    if own <= set(story.checks) - {*current.checks, asserted.CLAIM}:
         yield f"the scenario no longer has the check {bug.checks[0]}"
-    if own and own <= set(current.expect.invalid) - set(story.expect.invalid):
+    if own <= set(current.expect.named) - set(story.expect.named):
         yield f"the scenario now expects a violation of {bug.checks[0]}"
 
 

@@ -222,7 +222,8 @@ class Shrinker:
         """Return the run with a scenario that checks the claim and expects its violation."""
         assert self.claim is not None
         checks = tuple(dict.fromkeys([*run.scenario.checks, self.claim]))
-        return replace(run, scenario=replace(run.scenario, checks=checks, expect=Expectation((self.claim,))))
+        expect = Expectation((self.claim,)).tolerating(run.results.violated)
+        return replace(run, scenario=replace(run.scenario, checks=checks, expect=expect))
 
 
 def shrinkable(violated: Sequence[str]) -> list[str]:

@@ -12,7 +12,6 @@ from checker.verdict import Verdict
 from fencepost.basics import vocabulary
 from fencepost.gates.audit.fault_table import FaultTable
 from fencepost.gates.audit.scope import has_cluster
-from fencepost.results.stored_results import results_of
 from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis import kinds
@@ -30,7 +29,7 @@ def in_no_run(scenarios: Sequence[Scenario], entries: Sequence[SuiteRun], table:
 
 
 def _undecided_checks(scenarios: Sequence[Scenario], entries: Sequence[SuiteRun]) -> list[str]:
-    checked = (item for entry in entries for item in results_of(entry.results).claims.items())
+    checked = (item for entry in entries for item in entry.checked.claims.items())
     decided = {name for name, claim in checked if claim.verdict in (Verdict.VALID, Verdict.INVALID)}
     claims = {claim for scenario in scenarios for claim in _claims(scenario)}
     return [f"the check {name}" for name in sorted(claims - decided)]

@@ -324,6 +324,8 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> SuiteRun:
     except (HistoryError, OSError, ScenarioError, UserError, ValueError, verifier.Rejected) as problem:
         found.problems.append(f"{run.path}: cannot be verified: {problem}")
         return SuiteRun(run.scenario, name, Status.HARNESS)
+    if found.has_earlier_rules:  # an expected violation then covered every other
+        scenario = replace(scenario, expect=scenario.expect.tolerating(checked.claims))
     outcome = Outcome(replace(scenario, name=name), run, checked, recorded.get("failure"), recorded.get("interrupted"))
     return entry_of(run.scenario, outcome, 0.0)
 

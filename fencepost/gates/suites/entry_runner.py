@@ -186,9 +186,16 @@ def describe(outcome: Outcome) -> str:
             return found
     if results.below_floor and not results.violated:
         return "; ".join(results.below_floor)
-    expected = outcome.scenario.expect.invalid
-    if expected:
-        return found if outcome.expected else f"expected a violation of {vocabulary.checks(expected)}, but {found}"
+    expect = outcome.scenario.expect
+    if expect.invalid:
+        if outcome.expected:
+            return found
+        expected = f"expected a violation of {vocabulary.checks(expect.invalid)}"
+        if not expect.is_shown_by(results):
+            return f"{expected}, but {found}"
+        if graver := [claim for claim in results.violated if not expect.covers(claim)]:
+            return f"{expected}, but more severe checks failed too: {vocabulary.checks(graver)}"
+        return "; ".join([found, *(gap.reason.partition("\n")[0] for gap in outcome.in_suite.blocking)])
     if results.nothing_judged:
         return "nothing was checked"
     first = [

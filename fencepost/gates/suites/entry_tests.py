@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings.sightings import REPLAY
+from fencepost.results.gap import Gap
 from fencepost.results.lock_test import LockTestResult, read_test
 from fencepost.results.of_test import judged
 from fencepost.runs.analysis.result_entry import SuiteRun
@@ -33,8 +34,8 @@ def case_counts(entries: Iterable[SuiteRun]) -> tuple[int, int]:
     return len(ran), len(left_out - ran)
 
 
-def gaps(entry: SuiteRun) -> list[str]:
+def gaps(entry: SuiteRun) -> list[Gap]:
     """Return why the entry's test is incomplete. The replay of a finding is meant to stop at its bug."""
     if REPLAY in entry.run or (test := test_of(entry)) is None:
         return []
-    return [gap.reason for gap in judged(test).doubts]
+    return judged(test).doubts

@@ -25,7 +25,6 @@ from fencepost.gates.suites import parallel_runs
 from fencepost.gates.suites.parallel_runs import WAITING_PER_CORE
 from fencepost.gates.suites.planning import GeneratedEntry as GeneratedEntry
 from fencepost.gates.suites.planning import Job
-from fencepost.results.stored_results import results_of
 from fencepost.runs.analysis.outcome import Outcome, Status
 from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import Scenario
@@ -101,7 +100,7 @@ class Search:
         """Return whether a run's violation is a failure by the rules of every search. If not, plan its repeat."""
         assert entry.folder is not None
         scenario, folder, log = job.entry.load(), RunFolder(entry.folder), self._logs[entry.name]
-        outcome = Outcome(scenario, folder, results_of(entry.results or {}), entry.run.get("failure"))
+        outcome = Outcome(scenario, folder, entry.checked, entry.run.get("failure"))
         attempt = Attempt(Case(entry.name, entry.name, scenario), outcome, checker.read(folder.history), entry.seconds)
         causes = {Cause(finding.claim, entry.name): finding for finding in reversed(attempt.violations)}
         is_confirmed = partial(confirmation.is_confirmed, log)
@@ -114,7 +113,7 @@ class Search:
 
 
 def _ran(job: Job, entry: SuiteRun) -> JobResult:
-    results = results_of(entry.results)
+    results = entry.checked
     verdict = str(Verdict.worst(claim.verdict for name, claim in results.claims.items() if name != COVERAGE))
     gaps = RunGaps.of(entry.name, entry.results) if results.claims else None
     failure = entry.message if entry.status in (Status.HARNESS, Status.BAD_FILE, Status.NOT_RUN) else None

@@ -10,22 +10,24 @@ from typing import Any
 from checker import Verdict, severity
 from checker.claims.catalog import of_family
 from checker.claims.claim import Family
+from checker.verdict import COVERAGE
 from cluster.plurals import counted
-from fencepost.basics.exits import Exit
+from fencepost.basics.exits import Exit, worst
 from fencepost.basics.run_folder import RunFolder
-from fencepost.findings.sightings import commit_of
+from fencepost.findings.sightings import REPLAY, commit_of
 from fencepost.gates.suites import entry_tests
 from fencepost.results import of_run, of_test
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.result import Result
-from fencepost.results.stored_results import results_of
 from fencepost.runs.analysis.outcome import Status
 from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.provenance import containers
 
 INTERRUPTED = "the suite was interrupted"
+#: `SuiteRun.known` of a run that passes only because the suite fails on safety alone.
+AVAILABILITY_ONLY = "of availability only"
 #: The statuses of runs that did not test what they should, and how to say so.
 _GAPS = {
     Status.BAD_FILE: (Kind.BAD_FILE, "had a bad scenario file"),
@@ -60,8 +62,10 @@ class Summary:
         elif self.interrupted:
             gaps.append(Gap(Kind.INCOMPLETE, INTERRUPTED))
         for entry in self.entries:
-            if entry.status is Status.VIOLATION and entry.known is None:  # `distrust` has those of the others
-                gaps += (Gap(Kind.INCOMPLETE, f"{entry.name}: {reason}") for reason in entry_tests.gaps(entry)[:1])
+            if open_gaps := _beside_violation(entry):
+                code = worst(gap.exit for gap in open_gaps)
+                gravest = next(gap for gap in open_gaps if gap.exit is code)
+                gaps.append(replace(gravest, reason=f"{entry.name}: {gravest.reason}"))
         return Result(gaps=gaps, children=list(map(result_of, self.entries)), name=self.name)
 
     @property
@@ -96,17 +100,17 @@ class Summary:
     def _severity(self, suspicion: str | None) -> list[str]:
         problems = self.problems or {bug.claim for bug in self.result.all_bugs}
         real = [one for one in self.entries if not one.planted]
-        worst, *others = severity.headline(problems, undecided=claims_with(real, Verdict.UNKNOWN)).split("; ")
+        first, *others = severity.headline(problems, undecided=claims_with(real, Verdict.UNKNOWN)).split("; ")
         incomplete = ["incomplete"] if self.gaps else []
         if any(map(severity.is_safety, problems)):
-            return [worst, *others, *incomplete]
+            return [first, *others, *incomplete]
         if suspicion:
             return [suspicion, *others, *incomplete]
         if not any(claims_with(self.entries, Verdict.VALID, Verdict.INVALID)):
-            worst = "no verdict on safety"
+            first = "no verdict on safety"
         if expected := sum(entry.planted and entry.status is Status.PASSED for entry in self.entries):
-            worst += f", apart from {counted(expected, 'run')} with an expected violation"
-        return [*incomplete, worst, *others]
+            first += f", apart from {counted(expected, 'run')} with an expected violation"
+        return [*incomplete, first, *others]
 
     @property
     def subjects(self) -> list[str]:
@@ -141,39 +145,68 @@ class Summary:
 
 
 def result_of(entry: SuiteRun) -> Result:
-    """Return a run as a child of its suite, for which its status counts: a planted bug that shows is a pass."""
+    """Return a run as a child of its suite, without the bugs that its scenario expects.
+
+    The status is what `decide` made of the run, and the message sums up its doubts. Each of those is a detail here.
+    """
     own = _own_result(entry)
     message = entry.message
     result = Result(name=entry.title, status=entry.status.value, seconds=entry.seconds, folder=entry.folder)
     if entry.planted and entry.status is Status.PASSED:
         return replace(result, message=message.replace("violated: ", "expected bug found: "))
     bugs = []
-    # The status says whether the run's doubts fail the suite.
     gaps = [replace(gap, kind=Kind.DETAIL) if gap.blocks else gap for gap in own.gaps]
     if skipped := sum(gap.kind is Kind.SKIPPED for case in own.children for gap in case.gaps):
         gaps.append(Gap(Kind.SKIPPED, f"{counted(skipped, 'case')} that should have run"))
     if entry.status is Status.VIOLATION:
         known = "" if entry.known is None else f"known violation {entry.known}"
-        bugs = [replace(bug, tolerated=known) for bug in own.all_bugs or [Bug(BugEntry("a check", message))]]
+        bugs = [replace(bug, tolerated=known) for bug in _unexpected(entry, own) or [Bug(BugEntry("a check", message))]]
     elif entry.status in _GAPS:
         gaps.append(Gap(_GAPS[entry.status][0], message))
     return replace(result, bugs=bugs, gaps=gaps, chances=own.chances, message=message)
 
 
 def _own_result(entry: SuiteRun) -> Result:
-    test = entry_tests.test_of(entry)
-    return of_run.result_of(results_of(entry.results)) if test is None else of_test.result_of(test)
+    if (test := entry_tests.test_of(entry)) is not None:
+        return of_test.result_of(test)
+    return of_run.result_of(entry.checked, entry.run.get("failure"), entry.run.get("interrupted"))
+
+
+def _unexpected(entry: SuiteRun, own: Result) -> list[Bug]:
+    return [bug for bug in own.all_bugs if bug.claim not in entry.expected_violations]
+
+
+def _beside_violation(entry: SuiteRun) -> list[Gap]:
+    """Return what a violating run has left open. Its status does not show that, and tolerating it must not hide it."""
+    if entry.status is not Status.VIOLATION:
+        return []
+    if entry_tests.is_test(entry):
+        return entry_tests.gaps(entry)
+    gaps = [gap for gap in _own_result(entry).doubts if not _is_explained(gap, entry)]
+    if entry.known == AVAILABILITY_ONLY:
+        gaps += (Gap(Kind.TOO_LITTLE, cause) for cause in entry.checked.below_floor)
+    if entry.planted and not entry.expected_violations and REPLAY not in entry.run:
+        gaps.append(Gap(Kind.UNMET, entry.message))
+    return gaps
+
+
+def _is_explained(gap: Gap, entry: SuiteRun) -> bool:
+    """Return whether a gap is a consequence of the run's violation, and cannot hide a safety violation."""
+    if gap.claim == COVERAGE:
+        # A known bug may be why a run does little; that was accepted with it.
+        return entry.known != AVAILABILITY_ONLY
+    return not severity.is_safety(gap.claim) or gap.claim in of_family(Family.INFORMATION)
 
 
 def violated(entry: SuiteRun) -> list[str]:
-    """Return the claims that a run or a test violated."""
-    return list(dict.fromkeys(bug.claim for bug in _own_result(entry).all_bugs))
+    """Return the claims that a run or a test violated unexpectedly."""
+    return list(dict.fromkeys(bug.claim for bug in _unexpected(entry, _own_result(entry))))
 
 
 def claims_with(entries: Iterable[SuiteRun], *verdicts: Verdict) -> Iterator[str]:
     """Yield the safety claims that got one of the verdicts in a run."""
     for entry in entries:
-        for name, claim in results_of(entry.results).claims.items():
+        for name, claim in entry.checked.claims.items():
             informs = name in of_family(Family.INFORMATION)
             if severity.is_safety(name) and not informs and claim.verdict in verdicts:
                 yield name

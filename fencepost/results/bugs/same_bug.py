@@ -19,7 +19,8 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from checker.claims import asserted, log_messages
-from checker.claims.catalog import EXCLUSION, OF_NODES, OF_ONE_CALL
+from checker.claims.catalog import EXCLUSION, OF_NODES
+from checker.severity import gravity as gravity
 from checker.severity import is_safety
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.bug_marks import RANDOM_FAULTS, Basis, Mark, of_diagnosis
@@ -410,18 +411,6 @@ def in_a_replay(known: BugEntry, violated: Collection[str], entries: Collection[
     is_comparable = bool(own.what and shown) and not own.vague
     is_other = is_comparable and all(mark.what and has_other_diagnosis([own], [mark]) for mark in shown)
     return known.claim in violated and not is_other
-
-
-def gravity(claim: str) -> int:
-    """Return 3 for too many holders, 2 if the lock is otherwise unsafe, 1 if only an answer is, and otherwise 0.
-
-    A known bug never covers a graver symptom of itself.
-    """
-    if not is_safety(claim):
-        return 0
-    if claim in EXCLUSION:
-        return 3
-    return 1 if claim in OF_ONE_CALL else 2
 
 
 def _contradict(known: Collection[Mark], seen: Collection[Mark], basis: Basis) -> bool:

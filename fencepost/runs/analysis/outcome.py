@@ -9,7 +9,8 @@ from typing import Any
 from checker.verdict import Results, Verdict
 from fencepost.basics.exits import Exit
 from fencepost.basics.run_folder import RunFolder
-from fencepost.results.of_run import result_of
+from fencepost.results.gap import Kind
+from fencepost.results.of_run import EXPECTED, as_expected, result_of
 from fencepost.results.result import Result
 from fencepost.scenario import Scenario
 
@@ -26,6 +27,25 @@ class Status(StrEnum):
     HARNESS = "harness"
     BAD_FILE = "bad-file"
     NOT_RUN = "not-run"
+
+    @staticmethod
+    def of(result: Result) -> Status:
+        """Return the name of a run's exit code."""
+        kinds = {gap.kind for gap in result.blocking}
+        # An interrupted run might still have shown its violation.
+        if result.exit is Exit.UNKNOWN and Kind.UNMET in kinds and Kind.INCOMPLETE not in kinds:
+            return Status.UNMET
+        return _STATUSES[result.exit]
+
+
+_STATUSES = {
+    Exit.VALID: Status.PASSED,
+    Exit.VIOLATED: Status.VIOLATION,
+    Exit.UNKNOWN: Status.UNKNOWN,
+    Exit.COVERAGE: Status.COVERAGE,
+    Exit.BAD_INPUT: Status.BAD_FILE,
+    Exit.HARNESS: Status.HARNESS,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,26 +92,20 @@ class Outcome:
         return self.interrupted is not None and (self.results is None or self.results.verdict is not Verdict.INVALID)
 
     @property
+    def in_suite(self) -> Result:
+        """The result, compared with the scenario's expectation."""
+        if self.results is None:
+            return self.result
+        return as_expected(self.result, self.results, self.scenario.expect)
+
+    @property
     def expected(self) -> bool:
         """Whether the run met its scenario's expectation."""
-        if self.failure is not None or self.results is None or self.cut_short:
-            return False
-        return self.scenario.expect.met_by(self.results)
+        return self.status is Status.PASSED
 
     @property
     def status(self) -> Status:
-        # A violation that the scenario expects is no news beside a harness failure.
-        if self.exit is Exit.HARNESS or (self.failure is not None and self.scenario.expect.invalid):
-            return Status.HARNESS
-        if self.cut_short:
-            return Status.UNKNOWN
-        if self.expected:
-            return Status.PASSED
-        if self.exit is Exit.VIOLATED:
-            return Status.VIOLATION
-        if self.scenario.expect.invalid:
-            return Status.UNMET
-        return Status.COVERAGE if self.exit is Exit.COVERAGE else Status.UNKNOWN
+        return Status.of(self.in_suite)
 
     def to_dict(self) -> dict[str, Any]:
         """Return the content of `results.json` and `run --json`: the checker's results plus a `run` section."""
@@ -106,6 +120,7 @@ class Outcome:
                 "folder": str(self.folder.path),
                 "exit_code": int(self.exit),
                 "expected": self.expected,
+                "expected_violations": [bug.claim for bug in self.in_suite.bugs if bug.tolerated == EXPECTED],
                 "interrupted": self.interrupted,
                 "stopped_at": self.enough,
                 "failure": self.failure,

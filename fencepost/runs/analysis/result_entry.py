@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from checker.verdict import Results
 from fencepost.results.of_run import caveats
+from fencepost.results.stored_results import results_of
 from fencepost.runs.analysis.outcome import Status
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class SuiteRun:
     """One run of a suite, or the reason why it did not run.
 
@@ -42,6 +45,17 @@ class SuiteRun:
         found = (self.results or {}).get("run")
         return found if isinstance(found, Mapping) else {}
 
+    @cached_property
+    def checked(self) -> Results:
+        """The checker's results; they are empty if the run has none."""
+        return results_of(self.results)
+
+    @property
+    def expected_violations(self) -> Sequence[str]:
+        """The violated claims that the scenario's `expect` tolerates."""
+        claims: Sequence[str] = self.run.get("expected_violations", ())
+        return claims
+
     @property
     def folder(self) -> Path | None:
         folder = self.run.get("folder")
@@ -50,7 +64,7 @@ class SuiteRun:
     @property
     def caveats(self) -> tuple[str, ...]:
         """What qualifies the verdict: exempted violations, skipped faults, library exceptions and vacuous claims."""
-        return caveats(self.results)
+        return caveats(self.checked)
 
     def to_dict(self) -> dict[str, Any]:
         return {

@@ -109,10 +109,11 @@ def _checks(outcome: Outcome, bugs: Sequence[Bug]) -> Iterator[Row]:
 def _ending(outcome: Outcome) -> Iterator[Row]:
     expect = outcome.scenario.expect
     if expect.invalid:
-        yield (
-            "Expected",
-            f"a violation of {vocabulary.checks(expect.invalid)}: {'met' if outcome.expected else 'NOT met'}",
-        )
+        answer = "met" if outcome.expected else "NOT met"
+        violated = outcome.results.violated if outcome.results else ()
+        if graver := [claim for claim in violated if not expect.covers(claim)]:
+            answer += f", as it does not cover {vocabulary.checks(graver)}"
+        yield "Expected", f"a violation of {vocabulary.checks(expect.invalid)}: {answer}"
     if expect.excused and outcome.expected:
         yield "Expected", f"{vocabulary.checks(expect.excused)} may be unknown, as a fault breaks an assumption: met"
     if outcome.enough is not None and not outcome.steps:  # a story's steps show where it stopped

@@ -12,6 +12,7 @@ from checker.run_warnings import skipped_faults
 from fencepost.campaigns.fuzzing.simulated.coverage_gaps import Gaps, RunGaps
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.results.of_run import caveats
+from fencepost.results.stored_results import results_of
 from fencepost.runs import runner
 from tests.fencepost.printed import unwrapped
 from tests.fencepost.typed import ROOT, fencepost
@@ -182,7 +183,7 @@ def test_a_search_misses_what_no_run_of_a_lock_reached(runs, missed):
 
 def test_caveats_name_warnings_exemptions_and_unexercised_claims():
     claims = {"permits": {"verdict": "valid", "exempted": {"server restart": 2}}, "told": {"verdict": "not judged"}}
-    assert caveats({"claims": claims, "warnings": [SKIPPED]}) == (
+    assert caveats(results_of({"claims": claims, "warnings": [SKIPPED]})) == (
         SKIPPED,
         "semaphore limit: a known limit applied 2 times (server restart)",
         "checks skipped, with nothing to judge: loss detection",

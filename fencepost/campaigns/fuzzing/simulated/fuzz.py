@@ -281,7 +281,8 @@ def first_message(results: Results) -> str:
 def as_expected(scenario: Scenario, results: Results) -> bool:
     """Return whether a variant met its scenario's expectation. One of the expected violations is enough."""
     if scenario.expect.invalid:
-        return not set(scenario.expect.invalid).isdisjoint(results.violated)
+        is_shown = not set(scenario.expect.invalid).isdisjoint(results.violated)
+        return is_shown and all(map(scenario.expect.covers, results.violated))
     return scenario.expect.met_by(results)
 
 

@@ -112,7 +112,7 @@ def _case(run: Run, subject: LockUnderTest, log: RunLog, folder: Path, *, distur
         attempt.guarantees | dict.fromkeys(doubted, State.UNKNOWN),
         round(attempt.seconds, 1),
         attempt.relative_to(folder),
-        caveats(attempt.outcome.to_dict()),
+        caveats(attempt.evidence.results),
         overlap=not all(_limit(one, case, subject).usual for one in attempt.overlaps),
         optional=case.optional,
         unconfirmed=tuple(dict.fromkeys(doubted)),
