@@ -55,7 +55,7 @@ def judged(test: LockTestResult, incomplete: Kind = Kind.TOO_LITTLE, *, safety_o
             children.append(_without_failure(test, case, gaps))
     for rerun in test.reruns:
         children += _second_verdict(test, rerun, list(_open_questions(test, rerun, safety_only)))
-    children.sort(key=lambda child: min(map(bugs.index, child.bugs), default=len(bugs)))
+    children.sort(key=partial(_first_bug, bugs))
     gaps = [
         *_limits(test),
         *(Gap(incomplete, problem.removeprefix(f"{incomplete.label}: ")) for problem in test.problems),
@@ -63,6 +63,11 @@ def judged(test: LockTestResult, incomplete: Kind = Kind.TOO_LITTLE, *, safety_o
     return Result(
         bugs, gaps, test.chances, list(_numbered(children)), test.library, test_id=_test_id(test, "test", "complete")
     )
+
+
+def _first_bug(bugs: list[Bug], child: Result) -> int:
+    """Return the position of the first of a test's bugs that a case shows; one after the last if it shows none."""
+    return next((position for position, bug in enumerate(bugs) if bug in child.bugs), len(bugs))
 
 
 def _numbered(children: list[Result]) -> Iterator[Result]:
@@ -113,9 +118,9 @@ def _without_failure(test: LockTestResult, case: CaseResult, gaps: list[Gap]) ->
         gaps = [*gaps, Gap(Kind.SKIPPED if matters else Kind.DETAIL, plain(case.reason))]
     elif has_only_a_state and case.state in _UNDECIDED:
         gaps = [Gap(_UNDECIDED[case.state], plain(case.reason))]
-    elif has_only_a_state and case.state is State.BROKEN and not test.failures:
+    elif case.state is State.BROKEN and not test.failures:
         claims = case.claims_in(State.BROKEN) or [case.fault]
-        return replace(child, bugs=[Bug(BugEntry(claim, child.message)) for claim in claims])
+        return replace(child, bugs=[Bug(BugEntry(claim, child.message)) for claim in claims], gaps=[*gaps, *child.gaps])
     return replace(child, gaps=[*gaps, *child.gaps])
 
 

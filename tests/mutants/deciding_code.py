@@ -27,6 +27,7 @@ AREAS = {
     "verdicts": {
         "checker/chances/verdicts.py": only("applied incomplete"),
         "checker/check.py": only("check exemptions_of _token_missing settles _settled _wanted columns_suit"),
+        "checker/claims/catalog.py": only("implied _holder_asked _process_exited"),
         "checker/claims/coverage_floor.py": all_but("_most_frequent_error"),
         "checker/claims/fencing.py": all_but("finding"),
         "checker/claims/mutual_exclusion.py": only("check with_exemptions exceeded_clock_error add result"),
@@ -51,12 +52,15 @@ AREAS = {
         "fencepost/gates/histories/outcome.py": only("of"),
         "fencepost/gates/suites/findings_update.py": only("conclude is_known tolerated_as _with_recovered"),
         "fencepost/gates/suites/sanity_checks.py": ALL,
-        "fencepost/gates/suites/summary.py": only("result result_of claims_with"),
+        "fencepost/gates/suites/summary.py": only(
+            "result result_of _own_result _unexpected _beside_violation _is_explained claims_with"
+        ),
         "fencepost/results/gap.py": all_but("__str__"),
-        "fencepost/results/of_run.py": only("result_of _doubts below_floor"),
+        "fencepost/results/of_run.py": only("result_of as_expected _doubts below_floor"),
         "fencepost/results/of_test.py": only("judged _second_verdict _without_failure _open_questions _unconfirmed"),
         "fencepost/results/result.py": only("decide doubts blocking"),
         "fencepost/runs/analysis/outcome.py": all_but("to_dict"),
+        "fencepost/scenario/model.py": only("covers tolerating is_shown_by accounts_for met_by _excusable"),
     },
     "identity": {
         "fencepost/findings/filing.py": ALL,

@@ -84,6 +84,7 @@ DECIDING = (
     "tests/fencepost/gates/",
     "tests/fencepost/locktest/",
     "tests/fencepost/replays/",
+    "tests/fencepost/results/",
     "tests/fencepost/runs/",
     "tests/fencepost/suites/",
 )

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from fencepost.basics.run_folder import RunFolder
 from fencepost.findings.sightings import REPLAY
-from fencepost.results.gap import Gap
+from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import LockTestResult, read_test
 from fencepost.results.of_test import judged
 from fencepost.runs.analysis.result_entry import SuiteRun
@@ -38,4 +38,4 @@ def gaps(entry: SuiteRun) -> list[Gap]:
     """Return why the entry's test is incomplete. The replay of a finding is meant to stop at its bug."""
     if REPLAY in entry.run or (test := test_of(entry)) is None:
         return []
-    return judged(test).doubts
+    return judged(test, Kind.INCOMPLETE).doubts

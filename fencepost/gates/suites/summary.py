@@ -178,6 +178,9 @@ def _unexpected(entry: SuiteRun, own: Result) -> list[Bug]:
 
 def _beside_violation(entry: SuiteRun) -> list[Gap]:
     """Return what a violating run has left open. Its status does not show that, and tolerating it must not hide it."""
+    if entry.status is Status.PASSED:
+        # A test's merged results cannot tell a case's error from the coverage that an expected bug accounts for.
+        return [gap for gap in entry_tests.gaps(entry) if gap.kind is Kind.FAILED]
     if entry.status is not Status.VIOLATION:
         return []
     if entry_tests.is_test(entry):
@@ -195,7 +198,7 @@ def _is_explained(gap: Gap, entry: SuiteRun) -> bool:
     if gap.claim == COVERAGE:
         # A known bug may be why a run does little; that was accepted with it.
         return entry.known != AVAILABILITY_ONLY
-    return not severity.is_safety(gap.claim) or gap.claim in of_family(Family.INFORMATION)
+    return not severity.is_safety(gap.claim)
 
 
 def violated(entry: SuiteRun) -> list[str]:

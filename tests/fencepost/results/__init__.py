@@ -1,0 +1,1 @@
+"""Verdicts, exit codes and acceptances, on constructed results."""
