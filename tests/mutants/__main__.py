@@ -45,6 +45,7 @@ def run_session(plan: Plan, code: list[CodeType], tests: list[str]) -> int:
         paths = os.pathsep.join([str(Path(__file__).with_name("startup")), str(Path(__file__).parents[2])])
         environment = os.environ | {"MUTANTS_FOLDER": folder, "PYTHONPATH": paths}
         options = ["-qq", "--disable-warnings", "-p", "tests.mutants.trials", f"--basetemp={folder}/tmp"]
+        options.append("--assert=plain")  # or pytest would compile its plugin `fencepost` itself, without the probes
         signal.signal(signal.SIGINT, lambda *_: None)  # the session gets Ctrl-C too, and saves its map
         return subprocess.call([sys.executable, "-u", "-m", "pytest", *options, *tests], env=environment)
 

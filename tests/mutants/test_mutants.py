@@ -18,7 +18,8 @@ def passes(bugs, gaps, ran) -> bool:
     return not bugs and not gaps and ran
 """
 TESTS = """
-import subprocess, sys
+import pytest, subprocess, sys
+pytest.register_assert_rewrite("rule")
 from rule import passes
 
 def test_in_a_worker():
