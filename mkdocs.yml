@@ -62,6 +62,7 @@ nav:
       - reference/hosts.md
       - reference/messages.md
       - reference/glossary.md
+      - reference/old-releases.md
   - Results:
       - findings.md
       - internals/triggers.md

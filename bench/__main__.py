@@ -44,7 +44,7 @@ class _Tee(io.StringIO):
 
 def _machine() -> str:
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
-    load = f"load {os.getloadavg()[0]:.0f} before it"
+    load = f"load average {os.getloadavg()[0]:.0f} before it"
     machine = f"{os.cpu_count()} cores, {memory:.0f} GB, Python {platform.python_version()}, {load}"
     return f"with {metadata.version('fencepost')} on {machine}"
 

@@ -4,6 +4,7 @@ nothing else."""
 from __future__ import annotations
 
 import importlib
+import textwrap
 from dataclasses import fields
 from pathlib import Path
 
@@ -22,7 +23,7 @@ from fencepost.scenario.nemesis import FAULT_FIELDS
 from fencepost.scenario.reader import FIELDS
 from fencepost.scenario.workload import RESOURCE_FIELDS, WORKLOAD_FIELDS
 from nemesis.spec import CLIENT_TARGETS, ROLES, TARGETS
-from tests.docs.markdown import DOCS, ROOT, Block, blocks, first_column, names_in, table
+from tests.docs.markdown import DOCS, ROOT, Block, all_blocks, blocks, first_column, names_in, table
 from workloads import kinds
 
 GUIDE, FAULTS, PLACES, SUITES, SERVERS, PYTHON = (
@@ -40,6 +41,20 @@ def test_every_scenario_can_be_loaded(block: Block, tmp_path: Path) -> None:
     loaded = scenario.load(path)
     path.write_text(scenario.dump(loaded))
     assert scenario.load(path) == loaded
+
+
+def test_every_python_example_compiles() -> None:
+    pages = (*DOCS.rglob("*.md"), *ROOT.glob("*.md"), *ROOT.glob("bench/*.md"))
+    examples = [block for page in pages for block in all_blocks(page) if block.info.startswith("python")]
+    assert examples
+    for block in examples:  # some are the body of a method
+        compile(f"async def example():\n{textwrap.indent(block.text, '    ')}", str(block), "exec")
+
+
+def test_the_example_of_a_server_declares_its_members() -> None:
+    (block,) = blocks(DOCS / "reference/systems.md", "python memcached")
+    exec(block.text, names := {})
+    assert (names["Memcached"]().program, names["Memcached"].node_counts.most) == ("memcached", 1)
 
 
 def test_there_are_scenarios_in_each() -> None:
