@@ -113,7 +113,7 @@ def test_a_stored_audit_verifies(project):
 
 
 @pytest.mark.parametrize("release", ["aeb34fcd"])
-@pytest.mark.parametrize(("name", "result"), [("passed", "PASSED"), ("failed", "FAILED")])
+@pytest.mark.parametrize(("name", "result"), [("passed", "PASSED"), ("failed", "FAILED"), ("library", "WARNED")])
 def test_a_stored_audit_verifies_with_the_result_of_its_release(project, name, result):
     assert json.loads((project / "audits" / name / "statement.json").read_text())["predicate"]["result"] == result
     done = fencepost("audit", "verify", name, cwd=project / "audits")
