@@ -97,8 +97,17 @@ def describe_cuts(cuts: Sequence[tuple[str, str]], targets: Sequence[str]) -> st
     return f"{node} {verb} {', '.join(sorted(unreached | unheard))}"
 
 
+def linked_clients(cuts: Sequence[tuple[str, str]]) -> list[str]:
+    """Return the clients of a fault that affects only their links, and none between its targets, which are nodes."""
+    of_links = [{end for end in link if end.startswith("client-")} for link in cuts]
+    return sorted(set().union(*of_links)) if all(of_links) else []
+
+
 def name_fault(kind: str, targets: Sequence[str], cuts: Sequence[tuple[str, str]]) -> str:
     """Return words such as "kill of n1", or "partition in which n1 is cut off from n2, n3"."""
+    if clients := linked_clients(cuts):
+        nodes = sorted({end for link in cuts for end in link}.difference(clients))
+        return f"{kind} between {', '.join(clients)} and {', '.join(nodes)}"
     if kind == "partition" and (cut_off := describe_cuts(cuts, targets)) is not None:
         return f"{kind} in which {cut_off}"
     return f"{kind} of {', '.join(targets)}" if targets else kind

@@ -97,7 +97,7 @@ class MongoDB(Server):
 
     async def serving(self, address: Address, timeout: float) -> str | None:
         reply = await self.send_probe(address, timeout, request(buildInfo=1), until=self.welcome)
-        version = re.search(rb"(?s)\x02version\0.{4}([\d.]+)", reply)
+        version = re.search(rb"(?s)\x02version\0.{4}([\w.-]+)", reply)
         return version and f"{self.name} {version[1].decode()}"
 
 

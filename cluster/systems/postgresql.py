@@ -63,7 +63,7 @@ class PostgreSQL(Server):
     hello = message(struct.pack(">i", 80877103))
     question = message(struct.pack(">i", 3 << 16) + b"user\0postgres\0database\0postgres\0\0")
     welcome = b"server_version"
-    tells_version = r"server_version\0([\d.]+)"
+    tells_version = r"server_version\0([\w.]+)"
     options: Sequence[str] = ("-c", "max_connections=500")
     #: The directory of the chosen version's programs, if one was chosen.
     programs = ""

@@ -67,7 +67,7 @@ class ZooKeeper(Server):
     schemes = ("zookeeper", "zookeeper")
     hello = b"srvr"
     welcome = b"Mode: "
-    tells_version = r"Zookeeper version: ([\d.]+)"
+    tells_version = r"Zookeeper version: ([\d.]+(?:-(?:alpha|beta|SNAPSHOT))?)"
     memory = "-Xmx192m"
 
     def launch(self, node: NodeView) -> Launch:

@@ -93,7 +93,7 @@ def explain(
         raise Finished(Exit.VIOLATED)
     if not entry.is_current:
         today = bug_report.entry_of(recorded)
-        entry = replace(entry, steps=entry.steps or today.steps, logs=today.logs)
+        entry = replace(entry, steps=entry.steps or today.steps, logs=today.logs, log_positions=today.log_positions)
         entry = entry.shown_with(("Check", vocabulary.plain(finding.headline)))
     console = make_console(False)
     bug_entry.show([*entry.text().splitlines(), ""], console)

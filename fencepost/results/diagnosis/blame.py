@@ -17,6 +17,7 @@ from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import DELAYING_FAULTS
 from checker.faults.traits import traits
 from checker.history import OPEN, Event, History, Operation
+from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import LOST, refused
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
@@ -215,11 +216,26 @@ class Blame(Exchanges):
         lock back to its old holder, and then even a careful renewal succeeds.
         """
         if (position := self.details.late_renewal) is None and self.details.crossed_renewal is None:
-            return None
+            return self.stale_grant_renewal
         cited = [one for one in self.history.operations if one.index in (*self.details.renewals, position)]
         lost = OPEN if self.overlap is None else self.decided(self.overlap[1])
         overtaken = (one for one in cited if any((self.arrival(write) or 0) > lost for write in self.writes(one)))
         return next(overtaken, None if position is None else next(reversed(cited), None))
+
+    @cached_property
+    def stale_grant_renewal(self) -> Operation | None:
+        """The renewal of a grant that had expired, and passed to another client, before its own client learned of it.
+
+        Any lease allows such a late answer. The history shows it as the second grant, and only requests as the first.
+        """
+        if self.overlap is None or self.details.endless or self.unwritten_grant or self.finding.claim in OF_SEVERAL:
+            return None
+        holder, rival = self.overlap
+        has_expired = start_of(holder) + (holder.lease_ns or OPEN) <= self.decided(rival)
+        if not has_expired or end_of(holder) < end_of(rival):
+            return None
+        renewals = calls_by_grant(self.history.by_key[holder.key], ("renew",)).get(holder.index, ())
+        return next((call for call in renewals if call.outcome == "ok"), None)
 
     @cached_property
     def last_holder(self) -> Operation | None:
@@ -470,6 +486,8 @@ class Blame(Exchanges):
             return None
         if self.second_creation is not None:
             return self.second_creation
+        if (stale := self.stale_grant_renewal) is not None:  # the fault hit a correct acquire
+            return next(iter(self.writes(stale)), None) if self.on_files else self.last_request(stale)
         if self.targeted is not None and self.targeted.file:  # a call's last file operation only cleans up
             return self.stale_removal or self.late_removal or self.targeted
         renewal = self.late_renewal and self.last_request(self.late_renewal)

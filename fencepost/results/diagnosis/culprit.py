@@ -1,4 +1,4 @@
-"""Chooses the call or request that a failure's `where` points to, or none.
+"""Chooses the call or request at fault, or none. An entry's `Where` and its marks both come from it.
 
 The call that completes a violation is often innocent: a refusal is right if a release left the key behind, and so is a
 grant if the holder's lease was cut short. So the culprit is that of the mistake or the observation that explains the
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from checker import operations
 from checker.claims.catalog import OF_SEVERAL
-from fencepost.results.diagnosis import mistakes, observations
+from fencepost.results.diagnosis import mistakes, observations, removals
 from fencepost.results.diagnosis.blame import Blame
 from fencepost.results.diagnosis.observations.observation import Culprit
 from fencepost.results.request_effects import NEW_LEASE, deletes
@@ -19,6 +19,8 @@ from fencepost.results.request_effects import NEW_LEASE, deletes
 def find(blame: Blame) -> Culprit | None:
     if not blame.cited:  # a process crashed, and its log says where
         return None
+    if (removed := removal(blame)) is not None:
+        return Culprit(removed.call, removed.request)
     if (grant := blame.spent_wait) is not None:
         lease = next((request for request in blame.requests(grant) if NEW_LEASE.search(request.label)), None)
         return Culprit(grant, lease, "whose lease began before the wait" if lease else "")
@@ -29,6 +31,15 @@ def find(blame: Blame) -> Culprit | None:
     if mistake.name == mistakes.FAILING_OPEN and blame.swallowed_error is not None:
         return Culprit(blame.call, blame.swallowed_error)  # no fault of a server excuses that
     return None if blame.server_faults else _of_mistake(blame, mistake)
+
+
+def removal(blame: Blame) -> removals.Removal | None:
+    """Return the recorded removal of a holder's lock file, if that is the culprit."""
+    if not blame.on_files:
+        return None
+    if (mistake := mistakes.recognize(blame)) is None:
+        return removals.harmful(blame, went_stale=bool(observations.observe(blame).hint))
+    return removals.harmful(blame, went_stale=mistake.name in mistakes.OF_STALE_LOCKS)
 
 
 def _of_mistake(blame: Blame, mistake: mistakes.Mistake) -> Culprit | None:
@@ -44,8 +55,6 @@ def _of_mistake(blame: Blame, mistake: mistakes.Mistake) -> Culprit | None:
         return Culprit(call, request)
     if mistake.name == mistakes.EARLY_TOKEN and not blame.changed_nothing(request):
         return Culprit(call, request)
-    if removal := mistakes.locked_file_removal(blame):
-        return Culprit(*removal)
     # The fault may have hit a check, and then a write after the other client's grant did the harm.
     race = mistakes.interleaving(blame)
     first = max(request.index, race[-1].index if race else 0)

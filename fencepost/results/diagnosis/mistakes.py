@@ -20,7 +20,7 @@ from checker.severity import is_safety
 from cluster.wire.log import Record
 from fencepost.basics import vocabulary
 from fencepost.results import request_effects as effects
-from fencepost.results.diagnosis import dead_nodes, silent_clients
+from fencepost.results.diagnosis import dead_nodes, removals, silent_clients
 from fencepost.results.diagnosis.blame import Blame, end_of, start_of
 from fencepost.results.request_effects import AFTERMATH
 from nemesis.faults.clients import client_name
@@ -43,6 +43,8 @@ UNCHECKED_RENEWAL = "renewal without an owner check"
 UNWRITTEN = "a grant without a write"
 BLIND_RETRY = "blind retry"
 EARLY_TOKEN = "a token drawn outside the lock"
+DELETED_FILE = "a deleted lock file"
+EMPTY_FILE = "an empty lock file"
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
 
@@ -60,16 +62,19 @@ class Mistake(msgspec.Struct, frozen=True):
     is_proven: bool = True
     #: Whether a bug in the server fits the evidence too.
     may_be_server: bool = False
+    #: The mistake whose fix and page fit the culprit, if those of `name` do not. Stored bugs are recognized by `name`.
+    shown_as: str = ""
 
     @property
     def page(self) -> str:
-        return f"mistakes#{vocabulary.HEADINGS.get(self.name, self.name).replace(' ', '-')}"
+        name = self.shown_as or self.name
+        return f"mistakes#{vocabulary.HEADINGS.get(name, name).replace(' ', '-')}"
 
     def explaining(self, entry: _Entry) -> _Entry:
         """Return a `BugEntry` with this mistake as its cause, and the usual fix. An unproven one gives only a note."""
         if not self.is_proven:
             return replace(entry, seen=vocabulary.plain(self.seen))
-        fix = self.fix or vocabulary.FIXES.get(self.name, self.name)
+        fix = self.fix or vocabulary.FIXES.get(self.shown_as or self.name, self.name)
         if self.sentence:
             entry = replace(entry, sentence=self.sentence)
         return replace(entry, cause=vocabulary.plain(self.seen), fix=fix, docs=self.page)
@@ -251,31 +256,11 @@ def _token_outside_lock(blame: Blame) -> str | None:
     return _interleaved(blame) if blame.stale_token or blame.finding.claim == fencing.CLAIM else None
 
 
-def locked_file_removal(blame: Blame) -> tuple[Operation, Record] | None:
-    """Return the release that removed the file which two overlapping grants had locked, and its request."""
-    if blame.overlap is None:
-        return None
-    requests = (request for grant in blame.overlap for request in blame.requests(grant))
-    locked = {effects.file_name(request) for request in requests if effects.takes_kernel_lock(request)}
-    start = min(map(start_of, blame.overlap))
-    end = max(map(end_of, blame.overlap))
-    for request in blame.wire:
-        verb, _, file = request.label.partition(" ")
-        if request.kind != "request" or verb != "unlink" or file not in locked or blame.is_harmless(request):
-            continue
-        call = blame.sender(request)  # a label does not say which lock's file it is
-        is_meanwhile = start < (blame.arrival(request) or 0) < end
-        if is_meanwhile and call and (call.f, call.key) == ("release", blame.finding.key):
-            return call, request
-    return None
-
-
 def _deleted_file(blame: Blame) -> str | None:
-    if (removal := locked_file_removal(blame)) is None:
+    if (removal := removals.of_locked_file(blame)) is None or removal.call is None:
         return None
-    call, request = removal
-    file = effects.file_name(request)
-    return f"{blame.named(call)} removed {file}, so the two holders locked different files of that name"
+    file = effects.file_name(removal.request)
+    return f"{blame.named(removal.call)} removed {file}, so the two holders locked different files of that name"
 
 
 def _empty_file(blame: Blame) -> str | None:
@@ -286,8 +271,13 @@ def _empty_file(blame: Blame) -> str | None:
     for request in blame.wire:
         meanwhile = request.kind == "request" and late.time < request.time < (blame.arrival(late) or 0)
         if meanwhile and request.label in (f"unlink {file}", f"rename {file}") and not blame.is_harmless(request):
-            return f"{request.client.replace('-', ' ')} removed {file} before the client that created it wrote to it"
+            return _removed_early(request)
     return None
+
+
+def _removed_early(request: Record) -> str:
+    client, file = request.client.replace("-", " "), effects.file_name(request)
+    return f"{client} removed {file} before the client that created it wrote to it"
 
 
 def _unchecked_release(blame: Blame) -> str | None:
@@ -340,8 +330,8 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     FAILING_OPEN: _failing_open,
     BLIND_RETRY: _blind_retry,
     EARLY_TOKEN: _token_outside_lock,
-    "a deleted lock file": _deleted_file,
-    "an empty lock file": _empty_file,
+    DELETED_FILE: _deleted_file,
+    EMPTY_FILE: _empty_file,
     CHECK_THEN_ACT: _check_then_act,
     UNCHECKED_RELEASE: _unchecked_release,
     UNCHECKED_RENEWAL: _unchecked_renewal,
@@ -349,6 +339,8 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
 }
 #: These are in no single call, so the request that a fault hit says nothing about their place.
 OF_DESIGN = (SPENT_WAIT, "client clocks", UNREPLICATED, "no local deadline", NO_HEARTBEAT)
+#: After these, a lock file looks stale to a correct client.
+OF_STALE_LOCKS = (FAILING_OPEN, *OF_DESIGN)
 
 
 def recognize(blame: Blame) -> Mistake | None:
@@ -372,7 +364,33 @@ def _is_proven(name: str, blame: Blame) -> bool:
     return True
 
 
+def _of_removal(mistake: Mistake, blame: Blame) -> Mistake | None:
+    """Return the mistake in terms of a lock file's removal, if its rule has matched a call that only suffered that."""
+    removal = removals.harmful(blame, went_stale=mistake.name in OF_STALE_LOCKS)
+    if removal is None or removal.victim is None or removal.call is blame.call:
+        return None
+    remover, victim = removal.request.client.replace("-", " "), blame.client(removal.victim)
+    if not removals.was_unfinished(removal, blame):
+        seen = f"{remover} removed {effects.file_name(removal.request)}, which client {victim} had created"
+        return msgspec.structs.replace(mistake, seen=seen, is_proven=False)
+    kind = vocabulary.capitalized(vocabulary.bug(blame.finding.claim))
+    sentence = f"{kind}: {remover} removed the lock that client {victim} was acquiring"
+    seen = _removed_early(removal.request)
+    return msgspec.structs.replace(mistake, seen=seen, sentence=sentence, shown_as=EMPTY_FILE)
+
+
+def renewal_sentence(blame: Blame) -> str:
+    """Return what happened, if only the requests show that a renewal came after another client's grant."""
+    if blame.late_renewal is None or blame.details.late_renewal is not None:
+        return ""
+    rival = blame.overlap[1] if blame.overlap and blame.stale_grant_renewal else blame.grants[-1]
+    holder = blame.client(blame.late_renewal)
+    return f"Two holders: client {holder} renewed the lock after losing it to client {blame.client(rival)}"
+
+
 def _in_detail(mistake: Mistake, blame: Blame) -> Mistake:
+    if (of_removal := _of_removal(mistake, blame)) is not None:
+        return of_removal
     if not _is_proven(mistake.name, blame):
         return msgspec.structs.replace(mistake, is_proven=False)
     renewal = blame.late_renewal if mistake.name == UNCHECKED_RENEWAL and not blame.on_files else None
@@ -380,9 +398,7 @@ def _in_detail(mistake: Mistake, blame: Blame) -> Mistake:
         mistake = msgspec.structs.replace(mistake, may_be_server=True)
     if mistake.name == CHECK_THEN_ACT and blame.second_creation is not None:
         return msgspec.structs.replace(mistake, fix=vocabulary.CREATE_EXCLUSIVELY)
-    if blame.details.crossed_renewal is not None and blame.late_renewal is not None:  # only its request shows that
-        holder, rival = map(blame.client, (blame.late_renewal, blame.grants[-1]))
-        sentence = f"Two holders: client {holder} renewed the lock after losing it to client {rival}"
+    if sentence := renewal_sentence(blame):
         return msgspec.structs.replace(mistake, sentence=sentence)
     if mistake.name == NO_HEARTBEAT and not blame.overlap and (silence := silent_clients.find(blame)) and silence.held:
         sentence = f"Lost lock: client {silence.client} was alive, and lost its lock without any fault"

@@ -20,7 +20,7 @@ from checker.operations import LOST
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
 from fencepost.basics import secret_files
-from fencepost.results.diagnosis import culprit, dead_nodes, mistakes, observations
+from fencepost.results.diagnosis import culprit, dead_nodes
 from fencepost.results.diagnosis.blame import EXIT, Blame, end_of, start_of
 from fencepost.results.diagnosis.client_traces import Entry, Traces
 from fencepost.results.diagnosis.frames import Frame, Source
@@ -100,15 +100,10 @@ def _removal(blame: Blame, traces: Traces) -> Line | None:
     """Return the line that removed a holder's lock file."""
     if blame.overlap is None or blame.unwritten_grant:
         return None
-    mistake = mistakes.recognize(blame)
-    # A client rightly takes a stale lock over. If the run shows why the lock went stale, that is the bug.
-    went_stale = (
-        mistake.name in (mistakes.FAILING_OPEN, *mistakes.OF_DESIGN) if mistake else observations.observe(blame).hint
-    )
     is_recorded = any(record.file for record in blame.wire)
     for client, entry in (_recorded_removals if is_recorded else _traced_removals)(blame, traces):
         call = _call_at(blame, client, entry.time)
-        if call is not None and call.f == "acquire" and (went_stale or not is_recorded):
+        if call is not None and call.f == "acquire" and not is_recorded:  # it may have taken a stale lock over
             continue
         who = client.replace("-", " ") if call is None else blame.named(call)
         hint = OWN_LOCKS_ONLY if is_recorded and call in blame.process_events else ""
@@ -119,12 +114,9 @@ def _removal(blame: Blame, traces: Traces) -> Line | None:
 
 
 def _recorded_removals(blame: Blame, traces: Traces) -> Iterator[tuple[str, Entry]]:
-    requests = [request for grant in blame.overlap or () for request in blame.removals(grant)]
-    if (of_locked := mistakes.locked_file_removal(blame)) is not None:
-        requests.insert(0, of_locked[1])
-    for request in requests:
-        if (entry := traces.sender(request, blame.wire, blame.sender(request))) is not None:
-            yield request.client, entry
+    removal = culprit.removal(blame)
+    if removal is not None and (entry := traces.sender(removal.request, blame.wire, removal.call)) is not None:
+        yield removal.request.client, entry
 
 
 def _traced_removals(blame: Blame, traces: Traces) -> Iterator[tuple[str, Entry]]:

@@ -107,6 +107,10 @@ class BugEntry:
     at_fault: str = ""
     #: The request at fault, by its index in the wire log.
     request: int | None = None
+    #: The place of each of the `logs` in its own log. Earlier releases stored none.
+    log_positions: tuple[int, ...] = ()
+    #: How many of the first `logs` are from between the last right answer and the wrong one. A summary has them all.
+    decisive_logs: int = 0
 
     @property
     def kind(self) -> str:
@@ -124,10 +128,13 @@ class BugEntry:
     @property
     def title(self) -> str:
         """The sentence with the place. Many bugs end in the same sentence, so a list of them needs both."""
+        whole = dict(self.more).get("Detail", "")
+        # A list has no `Detail`, and earlier releases dropped even the clause that makes an answer wrong.
+        sentence = whole if whole.startswith(self.sentence) else self.sentence
         if not self.where:
-            return self.sentence
-        kind, colon, rest = self.sentence.partition(": ")
-        return f"{kind} at {self.place}: {rest}" if colon else f"{self.sentence}, at {self.place}"
+            return sentence
+        kind, colon, rest = sentence.partition(": ")
+        return f"{kind} at {self.place}: {rest}" if colon else f"{sentence}, at {self.place}"
 
     @property
     def place(self) -> str:
@@ -169,6 +176,12 @@ class BugEntry:
         return [(evidence.time or 0, text) for evidence, text in zip(self.evidence, texts, strict=False)]
 
     @property
+    def logs_in_order(self) -> list[str]:
+        """The `logs` in the order of time. Earlier releases ranked the last of several lines with one time first."""
+        positions = self.log_positions or range(len(self.logs), 0, -1)
+        return [line for *_, line in sorted(zip(map(_logged_s, self.logs), positions, self.logs, strict=False))]
+
+    @property
     def is_current(self) -> bool:
         """Whether it has the evidence of its run as this release selects it."""
         return bool(self.evidence) and self.evidence[0].time is not None
@@ -206,7 +219,7 @@ class BugEntry:
             ("Docs", self.docs and f"{NAME} docs {self.docs}"),
             ("Note" if self.steps else "Seen", self.seen),
             ("Hint", self.hint),
-            *labelled("Logs", self.logs),
+            *labelled("Logs", self.logs_in_order),
             *self.more,
             ("Replay", self.replay),
         ]
@@ -218,7 +231,7 @@ class BugEntry:
     def lines(self, prefix: str = "", *, verbose: bool = False, width: int = WIDTH) -> Iterator[str]:
         """Yield the entry for a terminal, with control characters escaped. `prefix` is a text such as "1. "."""
         yield from wrapped(prefix, self.sentence, width)
-        best_logs = tuple(sorted(self.logs[:LOGS_MAX], key=_logged_s))
+        best_logs = self.logs[: max(LOGS_MAX, self.decisive_logs)]
         shown = self if verbose else replace(self.brief, logs=best_logs).with_few_callers()
         for place, (name, text) in enumerate(shown.rows()):
             label = " " * len(prefix) + (name and f"{name}:").ljust(8)

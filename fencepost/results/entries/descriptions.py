@@ -16,7 +16,7 @@ from checker.faults import unseen_syncs
 from checker.grouping import grouped
 from checker.history import NEMESIS, OPEN, History, Operation
 from checker.lock.grant_intervals import calls_by_grant
-from checker.operations import STACK
+from checker.operations import LOST, STACK, is_answered
 from checker.timeline import NANOSECONDS
 from checker.unknown_outcomes import settle
 from cluster.wire.log import Record
@@ -31,6 +31,7 @@ from fencepost.results.diagnosis.conclusions import Conclusions
 from fencepost.results.diagnosis.facts import outage
 from fencepost.results.diagnosis.facts.fact import clock
 from fencepost.results.diagnosis.first_violations import has_time, shown_at
+from fencepost.results.diagnosis.observations.observation import Culprit
 from fencepost.results.entries import bug_entry, crashes, missing_calls, node_logs, phrases, picture_text
 from fencepost.results.entries.bug_entry import BugEntry, Evidence
 from fencepost.results.entries.history_view import HistoryView
@@ -61,6 +62,8 @@ def describe(claim: str, found: Conclusions, run: Recorded | None, *, drawn: boo
     entry = BugEntry(claim, found.sentence, where=found.where, when=found.when or "")
     if run is not None:
         given = "" if run.finding.details.kind == phrases.NO_TOKEN else found.sentence
+        if found.blame is not None:
+            given = mistakes.renewal_sentence(found.blame) or given
         entry = replace(
             entry,
             sentence=given or phrases.sentence(run.finding, run.view, run.cluster, found.shown_as),
@@ -98,6 +101,7 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
     finding, cluster = run.finding, run.cluster
     needed = missing_calls.needed(finding, run.view)
     blamed = None if found.blame is None else culprit.find(found.blame)
+    wrong = _named_in_title(found, blamed) or wrong_in(finding, cluster)
     settled = _settled(run)
     suspects = {
         *needed,
@@ -115,8 +119,8 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
         entry,
         steps=bug_entry.timed([(fact.time, vocabulary.plain(fact.text)) for fact in seen]),
         evidence=tuple(Evidence(fact.events, fact.requests, fact.time, fact.context) for fact in seen),
-        wrong=wrong_in(finding, cluster),
-        request=blamed.request.index if blamed and blamed.request else None,
+        wrong=wrong,
+        request=blamed.request.index if blamed and blamed.request and entry.at_fault != bug_entry.SERVER else None,
         cited=tuple(sorted(needed)),
         clients=tuple(
             dict.fromkeys(cluster.timeline.client(call.process) for call in phrases.cited_calls(finding, cluster))
@@ -140,7 +144,22 @@ def _with_evidence(entry: BugEntry, found: Conclusions, run: Recorded, *, drawn:
     if (crash := crashes.of(finding, run.view.events, run.folder)) is not None:
         entry = replace(entry, sentence=crash.sentence).shown_with(("Exit", crash.ending))
     lines = logged(entry, run) if crash is None else crash.lines
-    return replace(entry, logs=tuple(line.quoted for line in lines))
+    return replace(
+        entry,
+        logs=tuple(line.quoted for line in lines),
+        log_positions=tuple(line.entry.position for line in lines),
+        decisive_logs=sum(line.is_decisive for line in lines),
+    )
+
+
+def _named_in_title(found: Conclusions, blamed: Culprit | None) -> tuple[int, ...]:
+    """Return the call to mark as wrong, if the requests show that it is not the one that completed the violation."""
+    if found.blame is None or found.diagnosis is not None:
+        return ()
+    if (renewal := found.blame.stale_grant_renewal) is not None:
+        return (renewal.index,)
+    is_of_removal = found.mistake is not None and found.mistake.shown_as == mistakes.EMPTY_FILE
+    return (blamed.call.index,) if is_of_removal and blamed and blamed.call and blamed.call in found.blame.cited else ()
 
 
 def _settled(run: Recorded) -> list[Operation]:
@@ -195,8 +214,23 @@ def logged(entry: BugEntry, run: Recorded) -> list[node_logs.Line]:
     }
     ended = (fault for fault in cluster.faults if restarts(fault))
     starts = [(node, round(one.healing_s * NANOSECONDS)) for one in ended if one.healing_s for node in one.targets]
-    lines = node_logs.new_lines(run.folder, since_ns, round(cluster.shown_s * NANOSECONDS), bystanders, starts)
+    until_ns = round(cluster.shown_s * NANOSECONDS)
+    lines = node_logs.new_lines(run.folder, since_ns, until_ns, bystanders, starts)
+    if entry.at_fault != bug_entry.CLIENT and (answers := _right_and_wrong(entry, cluster)) is not None:
+        right, wrong = answers
+        deciders = cluster.possible_servers(wrong) if cluster.size > 1 else set(node_logs.files(run.folder))
+        lines = node_logs.with_decisive(lines, run.folder, deciders, right.invoke.time, until_ns, starts)
     return [line for line in lines if not node_logs.is_of_other_case(line, cluster.history.by_key)]
+
+
+def _right_and_wrong(entry: BugEntry, cluster: Cluster) -> tuple[Operation, Operation] | None:
+    """Return the last call on a lock that a server answered before the first wrong call began, and that call."""
+    wrong = next((call for call in cluster.history.operations if call.index in entry.wrong), None)
+    if wrong is None:
+        return None
+    earlier = (call for call in reversed(cluster.history.by_key[wrong.key]) if call.end < wrong.index)
+    # A client may answer a check of its lock by itself.
+    return next(((call, wrong) for call in earlier if is_answered(call) and call.f != LOST), None)
 
 
 def wrong_in(finding: Finding, cluster: Cluster) -> tuple[int, ...]:

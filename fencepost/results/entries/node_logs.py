@@ -7,6 +7,9 @@ A healthy service repeats itself, so what it logs for the first time says what h
    little, so all their kinds are new. An older warning counts too, if it recurs.
 3. Each kind is shown once, whole, with its count. They are ordered by `_rank`, and then the latest first.
 4. None is from after the violation, except a warning that was read so soon that it may have been written before.
+5. What the deciding node logged between its last right answer and the wrong one ranks first, whatever its level.
+
+The rank decides which lines are shown. An entry prints them in the order of time.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ import shutil
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -27,9 +30,12 @@ from cluster.libraries.runtime import line_trace
 from cluster.places.processes import log_limits
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.entries import log_lines, timed_log
+from fencepost.results.entries.bug_entry import LOGS_MAX
 
 #: An entry quotes this many kinds.
 LINES_MAX = 24
+#: A summary has all the new kinds of rule 5, up to this many. More of them come from a whole failover or restart.
+DECISIVE_MAX = 8
 #: Limits on a line that is a dump, and on the frames that are quoted of a stack trace.
 CHARACTERS_MAX, FRAMES_MAX = 2_000, 4
 #: A line gets its time when Fencepost reads it, usually this soon after it was written, and on a busy machine later.
@@ -67,6 +73,8 @@ class Entry:
     text: str
     trace: tuple[str, ...] = ()
     count: int = 1
+    #: Its place in its log, which orders the lines that were read together.
+    position: int = field(default=0, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +85,7 @@ class Line:
     entry: Entry
     others: tuple[str, ...] = ()
     is_late: bool = False
+    is_decisive: bool = False
 
     @property
     def quoted(self) -> str:
@@ -144,16 +153,9 @@ def new_lines(
     restarts: Collection[tuple[str, int]] = (),
 ) -> list[Line]:
     """Return the kinds of line that are new between two times. Each of the `restarts` is a node and a time (ns)."""
-    kinds: defaultdict[str, list[_Message]] = defaultdict(list)
-    for source, file in files(folder, clients=True).items():
-        if file != folder.node_log(source) and source not in bystanders:
-            period = range(0 if source.startswith(CLIENT) else since_ns, until_ns + STAMP_LAG_NS + 1)
-            with contextlib.suppress(OSError):
-                for message in _messages(source, file, period, sorted(at for node, at in restarts if node == source)):
-                    name = log_lines.kind(message.entry.text) + "".join(message.entry.trace[:FRAMES_MAX])
-                    kinds[name].append(message)
+    sources = files(folder, clients=True).keys() - set(bystanders)
     ranked, repeats = [], []
-    for kind in _without_random_words(kinds):
+    for kind in _kinds(folder, sources, since_ns, until_ns, restarts):
         known = {message.process for message in kind if message.is_old}
         during = [message for message in kind if not message.is_old]
         new = [message for message in during if message.process not in known]
@@ -169,6 +171,49 @@ def new_lines(
     # Of what a restarted process repeats, the kinds that first appeared last are redone work, and not its start-up.
     latest = reversed(repeats)
     return [next(latest) if line in repeats else line for line in lines[:LINES_MAX]]
+
+
+def with_decisive(
+    lines: Sequence[Line],
+    folder: RunFolder,
+    deciders: Collection[str],
+    since_ns: int,
+    until_ns: int,
+    restarts: Collection[tuple[str, int]] = (),
+) -> list[Line]:
+    """Return the result of `new_lines`, led by what the `deciders` logged since the last right answer."""
+    new, familiar = list[Line](), list[Line]()
+    for kind in _kinds(folder, deciders, since_ns, until_ns, restarts):
+        known = {message.process for message in kind if message.is_old}
+        during = [message for message in kind if not message.is_old]
+        is_new = any(message.process not in known for message in during)
+        is_of_start = is_new and any(message.entry.time == timed_log.START_UP for message in kind)
+        if not is_of_start and not log_lines.is_of_connection(kind[0].entry.text):
+            (new if is_new else familiar).extend(_folded(during, until_ns))
+    for group in (new, familiar):
+        group.sort(key=lambda line: (line.is_late, not _is_grave(line.entry), -line.entry.time, -line.entry.position))
+    best = [line for line in lines[:LOGS_MAX] if line.entry.time >= since_ns]  # another node may know the cause
+    decisive = [*(new if len(new) <= DECISIVE_MAX else new[:LOGS_MAX]), *best]
+    marked = (replace(line, is_decisive=True) for line in decisive)
+    unique: dict[tuple[str, int], Line] = {}
+    for line in (*marked, *lines[: LINES_MAX // 2], *new, *familiar, *lines):
+        unique.setdefault((line.source, line.entry.position), line)
+    return list(unique.values())[:LINES_MAX]
+
+
+def _kinds(
+    folder: RunFolder, sources: Collection[str], since_ns: int, until_ns: int, restarts: Collection[tuple[str, int]]
+) -> list[list[_Message]]:
+    """Return the messages of these nodes and clients up to the end of a period, grouped by their kind."""
+    kinds: defaultdict[str, list[_Message]] = defaultdict(list)
+    for source, file in files(folder, clients=True).items():
+        if file != folder.node_log(source) and source in sources:
+            period = range(0 if source.startswith(CLIENT) else since_ns, until_ns + STAMP_LAG_NS + 1)
+            with contextlib.suppress(OSError):
+                for message in _messages(source, file, period, sorted(at for node, at in restarts if node == source)):
+                    name = log_lines.kind(message.entry.text) + "".join(message.entry.trace[:FRAMES_MAX])
+                    kinds[name].append(message)
+    return _without_random_words(kinds)
 
 
 def is_of_other_case(line: Line, keys: Collection[str]) -> bool:
@@ -205,7 +250,8 @@ def last_entries(folder: RunFolder | None, source: str, exit_ns: int, tail: Sequ
                 if line.strip() and lines[-1][1].rstrip().endswith(line.strip())
             ]
             lines = near[: ends[-1] + 1] if ends else lines
-    return [_entry(min(time, exit_ns), text, frames) for time, text, frames in _with_traces(lines, OPEN)]
+    numbered = enumerate(_with_traces(lines, OPEN))
+    return [_entry(min(time, exit_ns), text, frames, position) for position, (time, text, frames) in numbered]
 
 
 def by_source(folder: RunFolder, lines: Sequence[Line]) -> tuple[Excerpt, ...]:
@@ -214,7 +260,7 @@ def by_source(folder: RunFolder, lines: Sequence[Line]) -> tuple[Excerpt, ...]:
             source,
             file.relative_to(folder.path).as_posix(),
             file != folder.node_log(source),
-            tuple(sorted((line.entry for line in lines if line.source == source), key=lambda entry: entry.time)),
+            tuple(sorted((line.entry for line in lines if line.source == source), key=lambda entry: entry.position)),
         )
         for source, file in files(folder, clients=True).items()
     )
@@ -237,21 +283,23 @@ def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
 
 def _messages(source: str, file: Path, period: range, restarts_ns: Sequence[int]) -> Iterator[_Message]:
     """Yield a log's messages up to the end of the period. Each is parsed once."""
-    firsts: dict[tuple[int, bool, bytes], tuple[int, bytes, list[bytes]]] = {}
+    firsts: dict[tuple[int, bool, bytes], tuple[int, bytes, list[bytes], int]] = {}
     counts: defaultdict[tuple[int, bool, bytes], int] = defaultdict(int)
-    for time, text, frames in _with_traces(timed_log.lines_in(file, [range(file.stat().st_size)]), period.stop):
+    lines = timed_log.lines_in(file, [range(file.stat().st_size)])
+    for position, (time, text, frames) in enumerate(_with_traces(lines, period.stop)):
         key = bisect_right(restarts_ns, time), time not in period, log_limits.message_of(text)
         if key not in firsts and len(firsts) >= PARSED_LINES_MAX:
             key = *key[:2], log_limits.layout_of(text)
-        firsts.setdefault(key, (time, text, frames))
+        firsts.setdefault(key, (time, text, frames, position))
         counts[key] += 1
     for key, first in firsts.items():
         if not (entry := _entry(*first, counts[key])).text.startswith(log_limits.NOTICE):
             yield _Message((source, key[0]), key[1], entry)
 
 
-def _entry(time: int, text: bytes, frames: Sequence[bytes], count: int = 1) -> Entry:
-    return Entry(time, _readable(text), tuple(_frame(frame) for frame in frames if not _OWN_FRAME.match(frame)), count)
+def _entry(time: int, text: bytes, frames: Sequence[bytes], position: int, count: int = 1) -> Entry:
+    trace = tuple(_frame(frame) for frame in frames if not _OWN_FRAME.match(frame))
+    return Entry(time, _readable(text), trace, count, position)
 
 
 def _with_traces(lines: Iterable[tuple[int, bytes]], end_ns: int) -> Iterator[tuple[int, bytes, list[bytes]]]:

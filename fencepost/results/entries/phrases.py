@@ -32,8 +32,10 @@ _CALLER_DETAILS = r" \((?:thread|token) [^)]*\)"
 _DISPENSABLE = (
     r" failed although [^:]*:(?= raised)",
     r"(?<= applied) [^,]* ->",
-    r"(?:[;.] |,? although |, (?:with|after|and) ).*",
+    r"[;.] .*|, with [^,]* of its lease left$",
 )
+#: Without such a clause, a title would describe a correct lock. So it may take a second line.
+_CONTRAST = re.compile(r" (?:although|while) |, (?:after|and|but|with) ")
 #: The claims that are violated when two clients hold one lock.
 _AT_ONCE = frozenset(name for name, claim in CATALOG.items() if claim.at_once)
 
@@ -63,7 +65,7 @@ def title(sentence: str) -> tuple[str, str]:
     for pattern in _DISPENSABLE:
         if len(line) > TITLE_CHARACTERS_MAX:
             line = re.sub(pattern, "", line)
-    line = log_lines.shortened(line, TITLE_CHARACTERS_MAX)
+    line = log_lines.shortened(line, TITLE_CHARACTERS_MAX * (2 if _CONTRAST.search(line) else 1))
     return line, "" if line == sentence else sentence
 
 

@@ -11,7 +11,7 @@ from checker.history import Event
 from checker.timeline import Timeline
 from cluster.wire.log import Record
 from fencepost.basics import vocabulary
-from fencepost.results.diagnosis import clusters, mistakes
+from fencepost.results.diagnosis import clusters, culprit, mistakes
 from fencepost.results.diagnosis.blame import Blame, start_of
 from fencepost.results.diagnosis.conclusions import conclude
 from fencepost.results.entries import bug_entry
@@ -80,6 +80,6 @@ def entry_of(
         found = replace(found, diagnosis=None)
     if found.source is not None:
         found = replace(found, where=bug_entry.where(found.source))
-    elif found.mistake and found.at_request and blame and blame.request and blame.call:
-        found = replace(found, where=(vocabulary.plain(f"{blame.request.label} in {blame.call.f}"),))
+    elif found.mistake and blame and (blamed := culprit.find(blame)) and blamed.request and blamed.call:
+        found = replace(found, where=(vocabulary.plain(f"{blamed.request.label} in {blamed.call.f}"),))
     return describe(finding.claim, replace(found, suspects=tuple(suspects)), run)

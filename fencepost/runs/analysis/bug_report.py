@@ -15,7 +15,6 @@ from checker import Finding
 from checker.claims import asserted, leases, linearizable, node_exits, replica_digests
 from checker.history import Event
 from checker.severity import is_safety, worst_first
-from cluster.code_identity import without_aliases
 from fencepost.basics import vocabulary
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.exits import UserError
@@ -28,6 +27,7 @@ from fencepost.results.entries.bug_entry import BugEntry, escaped
 from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.explanation import Step
 from fencepost.results.entries.history_view import HistoryView
+from fencepost.runs.analysis import software
 from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.provenance import containers
 from fencepost.scenario import ScenarioError, schema
@@ -171,35 +171,12 @@ def logs(lines: Sequence[str]) -> str:
 
 
 def title(folder: RunFolder, entry: BugEntry) -> str:
-    """Return what went wrong, with as much of the software, the place and the faults as fits on one line."""
+    """Return the software and what went wrong, with the place or the faults if they fit on one line."""
     is_telling = entry.when not in ("", phrases.NO_FAULT, phrases.NO_TIME) and not entry.where
-    software = _software(folder, entry.at_fault)
+    names = software.in_title(folder, entry.at_fault)
     texts = entry.title + f"; {entry.when}" * is_telling, entry.sentence
-    titles = (": ".join(filter(None, (software, text))) for text in texts)
-    return next((text for text in titles if len(text) <= phrases.TITLE_CHARACTERS_MAX), entry.sentence)
-
-
-def _software(folder: RunFolder, at_fault: str) -> str:
-    """Return the server, the client, or both if the evidence does not say which is at fault."""
-    subject, library = folder.subject(), folder.section("library")
-    if subject is None:
-        return ""
-    # With mounts, the image may be only the runtime of the user's own server.
-    mounted = " with mounted files" * bool(_mounts(folder))
-    if not library:
-        return subject.release + mounted
-    servers = [part.release for part in without_aliases(folder.components()) if part.kind in ("image", "server")]
-    is_server = subject.kind in ("image", "server")
-    server = subject.release if is_server else next(iter(servers), "")
-    client = str(library.get("name")) if is_server else subject.release
-    if subject.kind == "package" and library.get("shipped") is False:
-        client = f"{library.get('name')} with {client}"  # the package may only be the driver of the user's own lock
-    if at_fault == bug_entry.CLIENT or not server or folder.section("system").get("name") == "files":
-        return client
-    if at_fault == bug_entry.SERVER:
-        return server + mounted
-    is_of_library = not is_server and not (subject.kind == "file" and library.get("shipped"))
-    return f"{client}, on {server}{mounted}" if is_of_library else f"{server}{mounted}, through {client}"
+    long, short = (": ".join(filter(None, (names, text))) for text in texts)
+    return long if len(long) <= phrases.TITLE_CHARACTERS_MAX else short
 
 
 def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> Iterator[str]:
@@ -217,11 +194,11 @@ def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> It
     yield from _failed_checks(results)
     yield "## Versions\n"
     facts = {
-        "Tested": subject and subject.label,
+        "Tested": software.tested(folder),
         "Commit": subject and subject.commit,
         "SHA-256": subject and subject.sha256,
         "Mounted from the host": mounts,
-        "Server": folder.section("system").get("version"),
+        "Server": software.has_server(folder) and folder.section("system").get("version"),
         "Client": _client_version(folder),
         "Clients' Python": folder.section("library").get("python"),
         "Fencepost": " on ".join(str(versions[name]) for name in ("fencepost", "platform") if versions.get(name)),

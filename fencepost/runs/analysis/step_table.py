@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from checker import Promises, story
+from checker import History, Promises, story
 from checker.claims import waits
-from checker.history import Event
-from checker.operations import SHARED
+from checker.history import Event, Operation
+from checker.operations import LOST, is_answered, is_shared
+from checker.verdict import linked_clients, name_fault
+from cluster.wire.log import Record
+from fencepost.results.diagnosis.clusters.cluster import Cluster
+from fencepost.results.diagnosis.exchanges import Exchanges
 from fencepost.scenario import story_order
 from workloads.step_results import ERROR, GRANTED
 
@@ -17,7 +21,7 @@ ROWS_MAX = 40
 ERROR_CHARACTERS_MAX = 40
 
 
-def lines(events: Sequence[Event], promises: Promises | None = None) -> list[str]:
+def lines(events: Sequence[Event], promises: Promises | None = None, wire: Sequence[Record] = ()) -> list[str]:
     """Return the table of the last round that happened, or else of the last one; nothing without a script."""
     rounds = story.rounds(events)
     if not rounds:
@@ -25,8 +29,7 @@ def lines(events: Sequence[Event], promises: Promises | None = None) -> list[str
     round = next((round for round in reversed(rounds) if round.happened is not False), rounds[-1])
     if any(map(waits.is_unmet_need, rounds[-1].events)):  # an outage has ended the story
         round = rounds[-1]
-    roams = promises is not None and promises.connects_to == "any"
-    rows = list(_rows(round, {event.index: event for event in events}, roams=roams))
+    rows = list(_rows(round, Cluster(History.of(events), promises), wire))
     heading = [f"round {round.number} of {len(rounds)}:"] if len(rounds) > 1 else []
     if len(rows) > ROWS_MAX:
         heading.append(f"after {len(rows) - ROWS_MAX} earlier steps and faults:")
@@ -39,33 +42,45 @@ def lines(events: Sequence[Event], promises: Promises | None = None) -> list[str
     ]
 
 
-def _rows(round: story.Round, by_index: Mapping[int, Event], *, roams: bool) -> Iterator[tuple[int, str, str, str]]:
+def _rows(round: story.Round, cluster: Cluster, wire: Sequence[Record]) -> Iterator[tuple[int, str, str, str]]:
+    by_end = {call.completion.index: call for call in cluster.history.operations if call.completion}
+    exchanges = Exchanges(cluster.history, wire, cluster.timeline.clients or 1)
     values = [(event, event.value or {}) for event in round.events]
     labels = {value["node"]: f"{value['role']} ({value['node']})" for event, value in values if event.f == story.ROLE}
     for event, value in values:
         if event.f == story.STEP:
-            node = labels.get(value["node"], value["node"])
-            call = by_index.get(value.get("call", -1))
-            if roams and call is not None and call.node == value["node"]:
-                node = None  # the client was only given this node, and chose its server itself
-            shared = call is not None and _is_shared(call, by_index)
-            what = story_order.action(value["do"], value.get("client"), value.get("key", ""), node, shared=shared)
-            yield event.time, value["name"], what, _result(value, call)
+            call = by_end.get(value.get("call", -1))
+            node = value["node"] if call is None else _answering_node(call, value, cluster, exchanges)
+            shared = call is not None and is_shared(call)
+            named = labels.get(node, node)
+            what = story_order.action(value["do"], value.get("client"), value.get("key", ""), named, shared=shared)
+            yield event.time, value["name"], what, _result(value, call and call.completion)
         elif (name := round.names.get(value.get("fault", ""))) and (what := _fault(event.f, value, labels)):
             yield event.time, name, what, ""
 
 
-def _is_shared(call: Event, by_index: Mapping[int, Event]) -> bool:
-    """Return whether a call asked for a shared lock. Only its invocation records that."""
-    earlier = (by_index[index] for index in range(call.index, -1, -1) if index in by_index)
-    invoke = next((event for event in earlier if event.process == call.process and event.type == "invoke"), call)
-    return (invoke.value or {}).get(SHARED) is True
+def _answering_node(call: Operation, step: Mapping[str, Any], cluster: Cluster, exchanges: Exchanges) -> str | None:
+    """Return the node that got a call; None if there is only one, or if the run does not show which did.
+
+    A step records the node that its client was only given, unless its connection was `observed`.
+    """
+    recorded: str | None = step["node"]
+    if cluster.size < 2:
+        return None
+    if asked := {request.node for request in exchanges.writes(call) or exchanges.lock_requests(call)}:
+        return asked.pop() if len(asked) == 1 else None
+    if cluster.pinned or recorded != call.node or (step.get("observed") and not cluster.roams):
+        return recorded
+    # The client may have chosen another node. Only the one that decided the call can be known, and not for a check.
+    return cluster.server(call) if is_answered(call) and call.f != LOST and cluster.roams else None
 
 
 def _fault(kind: str, value: Mapping[str, Any], labels: Mapping[str, str]) -> str:
     targets = ", ".join(labels.get(target, target) for target in value.get("targets", ()))
     preposition = "between" if value.get("detail", {}).get("shape") == "cuts" else "of"
-    words = {"inject": f"{kind} {preposition} {targets}", "heal": f"{kind} ends", "skipped": f"{kind} took no effect"}
+    cuts = [(labels.get(source, source), labels.get(to, to)) for source, to in value.get("detail", {}).get("cuts", ())]
+    begun = name_fault(kind, (), cuts) if linked_clients(cuts) else f"{kind} {preposition} {targets}"
+    words = {"inject": begun, "heal": f"{kind} ends", "skipped": f"{kind} took no effect"}
     return words.get(value["action"], "")
 
 

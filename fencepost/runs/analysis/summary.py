@@ -21,7 +21,7 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import Row
 from fencepost.results.gap import Kind
 from fencepost.results.stored_results import finding_of
-from fencepost.runs.analysis import analysis, stored_bugs
+from fencepost.runs.analysis import analysis, software, stored_bugs
 from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.provenance import code_copy, containers
 
@@ -69,12 +69,12 @@ def _news(outcome: Outcome) -> str:
 def _tested(outcome: Outcome) -> Iterator[Row]:
     if (subject := outcome.folder.subject()) is None:
         return
+    tested = software.tested(outcome.folder)
     python = subject.code_sha256 and outcome.folder.section("library").get("python")
-    label = f"{subject.label} on Python {python}" if python else subject.label
-    yield "Tested", containers.with_mounts(label, outcome.folder)
-    server = outcome.folder.section("system").get("version")
-    if outcome.scenario.library is not None and server and server != subject.label:
-        yield "Server", str(server)
+    yield "Tested", containers.with_mounts(tested + f" (clients: Python {python})" * bool(python), outcome.folder)
+    server = str(outcome.folder.section("system").get("version") or "")
+    if outcome.scenario.library is not None and software.has_server(outcome.folder) and server not in tested:
+        yield "Server", server  # an image's tag need not say what is in it
 
 
 def _may_follow(bug: Bug, other: Bug) -> bool:

@@ -141,7 +141,9 @@ class Narrator:
         fields: dict[str, Any] = {"client": step.client, "key": step.key, "result": result}
         node = None
         if call is not None:
-            node = self._served_by(step) or call.node
+            if (node := self._served_by(step)) is not None:
+                fields["observed"] = True
+            node = node or call.node
             fields |= {"key": call.key, "call": call.index}
             if step.node is not None and call.node not in (None, node):
                 self.caveat(f"{self.phrase(position)} went through {node}, not {call.node}: the client chose its node")

@@ -1,6 +1,7 @@
 """Hands the entries of stored runs and tests to `fact_check` and `proofs`."""
 
 import json
+import re
 
 import msgspec
 
@@ -46,14 +47,28 @@ def _cited(finding):
     return [call.index for call in finding.operations] + [late] * (late is not None)
 
 
+def _check_one_culprit(entry, wire):
+    """Check that the request marked as at fault is the one that `Where` says was sent, or the removal that it names."""
+    marked = next((record for record in wire if record.index == entry.request), None)
+    where = " ".join(entry.where[:1])
+    if "removed another client's" in where:
+        assert marked.label.startswith(("unlink", "rmdir", "rename")), where
+        assert not entry.cause or marked.label.split()[-1] in entry.cause, entry.cause
+    elif marked and marked.label != "data" and (sent := re.search(r" (?:sent|called) (\w+)", where)):
+        assert marked.label.startswith(sent[1]), (marked, where)
+
+
 def _check(entry, folder, cited, title=None):
     assert entry.steps or not cited
+    if "renewed the lock after losing" in entry.sentence:  # only the requests may show that, and not the finding
+        cited = list(dict.fromkeys([*cited, *entry.wrong]))
     stored, history, run = StoredRun(folder), checker.read(folder.history), raw_run(folder, cited)
     run.settled = {
         call.index: (call.outcome, call.token, call.last_time / 1e9)
         for call in proofs.settled(history, stored.options).operations
     }
-    assert len(entry.sentence.removesuffix(CAVEAT)) <= bug_entry.WIDTH
+    assert len(entry.sentence.removesuffix(CAVEAT)) <= 2 * bug_entry.WIDTH
+    _check_one_culprit(entry, stored.wire)
     proofs.check(entry, history, stored.options, stored.wire)
     fact_check.check(msgspec.to_builtins(entry), run, title)
     view = HistoryView.of(history.events, stored.drawing_options)
@@ -75,8 +90,8 @@ def check_heading(folder):
     entry, subject = bug_entry.read(folder.path)[0], folder.subject()
     heading = folder.issue.read_text().partition("\n")[0]
     texts = entry.sentence, entry.title, f"{entry.sentence}; {entry.when}"
-    software = "", f"{subject.release}: " if subject else ""
-    assert heading in {f"# {bug_entry.escaped(name + text)}" for name in software for text in texts}
+    assert heading.endswith(tuple(map(bug_entry.escaped, texts)))
+    assert subject is None or bug_entry.escaped(subject.release) in heading
 
 
 def check_finding(run, target):

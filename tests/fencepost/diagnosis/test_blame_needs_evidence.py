@@ -72,7 +72,7 @@ def test_a_node_without_a_majority_is_blamed_only_for_its_recorded_reply(folder,
     assert entry.at_fault == at_fault
     assert bool(entry.fix) == bool(at_fault)
     title = bug_report.title(folder, replace(entry, sentence="Two holders")).partition(": ")[0]
-    assert ("driver 1.1" in title, "srv 2.0" in title) == (at_fault != SERVER, at_fault != CLIENT)
+    assert (title.index("srv 2.0") < title.index("driver 1.1")) == (at_fault == SERVER)
 
 
 @pytest.mark.parametrize("evidence", ["grant", "control-lock"])
@@ -96,11 +96,10 @@ def test_a_step_that_failed_on_a_stuck_lock_is_named_after_the_lease(folder, fau
 
 
 @pytest.mark.parametrize("length", [10, 60, 96])
-def test_an_issue_s_heading_is_one_line_with_the_whole_sentence(folder, length):
+def test_an_issue_s_heading_has_the_software_and_the_whole_sentence(folder, length):
     entry = BugEntry("available", "x" * length, when="after the stop and restart of n1")
     title = bug_report.title(folder, entry)
-    assert len(title) <= 96
-    assert (entry.sentence in title, "srv" in title, entry.when in title) == (True, length < 96, length < 60)
+    assert (entry.sentence in title, "srv" in title, entry.when in title) == (True, True, length < 60)
 
 
 def test_a_fault_has_its_size(folder):

@@ -317,3 +317,45 @@ def test_mixed_tracebacks_keep_their_errors_and_lend_no_frames(order):
 @pytest.mark.parametrize(("text", "is_foreign"), [("/locks/c32-k1 lost", True), ("c3-k2 lost", False), ("lost", False)])
 def test_a_line_about_another_case_is_recognised(text, is_foreign):
     assert node_logs.is_of_other_case(node_logs.Line("n1", node_logs.Entry(0, text)), ["c3-k1"]) == is_foreign
+
+
+def decisive(run, restarts=()):
+    """Return the lines that a summary must have, if the node `a` gave its last right answer at 14 s."""
+    lines = node_logs.with_decisive(shown(run, restarts=restarts), run, {"a"}, 14 * S, 15 * S, restarts)
+    return {line.entry.text for line in lines if line.is_decisive}, [line.entry.text for line in lines]
+
+
+def test_what_the_deciding_node_logged_since_its_last_right_answer_outranks_earlier_warnings(run):
+    warnings = [(11, f"WARN no {word}") for word in ("peer", "vote", "term")]
+    cause = [(14.5, text) for text in ("autopilot removes b", "forced leave", "new members", "session ends")]
+    routine = [(14.6, "GET /lock"), (14.7, "connection refused")]
+    logged(run, "a", [(1, "GET /lock"), *warnings, *cause, *routine, (15.01, "read late"), (16, "afterwards")])
+    logged(run, "b", [(14.5, "unrelated"), (14.6, "ERROR log is torn")])
+    summary, whole = decisive(run)
+    assert summary == {*(text for _, text in cause), "read late", "ERROR log is torn"}
+    assert ("GET /lock" in whole, "WARN no peer" in whole, "afterwards" in whole) == (True, True, False)
+    assert len(set(whole)) == len(whole)
+
+
+def test_start_up_lines_do_not_displace_what_a_restarted_node_decided(run):
+    start_up = [f"{word} is up" for word in ("raft", "disk", "api", "gossip", "web", "dns", "ui", "rpc", "tls")]
+    logged(run, "a", [(2, "lease expired"), (14.2, "lease expired"), *((14.5, text) for text in start_up)])
+    file = run.timed_log("a")
+    file.write_bytes(b"".join(node_logs.stamped(text.encode(), None) for text in start_up) + file.read_bytes())
+    assert decisive(run, [("a", 14 * S)])[1][0] == "lease expired"
+
+
+def test_of_a_whole_failover_a_summary_has_only_the_best_lines(run):
+    logged(run, "a", [(14.5, f"step {letter}") for letter in "ghijklmnopq"])
+    assert len(decisive(run)[0]) == bug_entry.LOGS_MAX
+
+
+def test_every_form_of_an_entry_has_its_lines_in_the_order_of_their_log(run):
+    texts = ["I | zeta", "E | alpha", "I | omega", "W | beta"]
+    logged(run, "a", [(3.5, texts[0]), *((4, text) for text in texts[1:])])
+    bug_report.write(run, *events_and_results(run)[::-1])
+    (entry, *_) = bug_entry.read(run.path)
+    for form in (entry.text(), "".join(entry.lines()), run.issue.read_text()):
+        places = [form.index(text) for text in texts if text in form]
+        assert len(places) >= bug_entry.LOGS_MAX
+        assert places == sorted(places)

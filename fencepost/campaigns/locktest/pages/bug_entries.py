@@ -44,7 +44,8 @@ def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) 
         with contextlib.suppress(OSError, HistoryError):  # the entry is of use without its run
             run = _recorded(failure, RunFolder(test / failure.folder))
     if run is not None and (clients := run.cluster.timeline.clients):
-        found = replace(found, blame=Blame(run.finding, run.cluster.history, run.wire, clients))
+        blame = Blame(run.finding, run.cluster.history, run.wire, clients, promises=run.cluster.promises)
+        found = replace(found, blame=blame)
     entry = describe(failure.violated, found, run, drawn=drawn)
     rows = [*failure.rows, *_also((other, _occasion(failure, other)) for other in failure.also)]
     if failure.folder is None:

@@ -24,6 +24,7 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import WIDTH, Row
 from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.results.of_test import result_of
+from fencepost.runs.analysis import software
 from fencepost.runs.provenance import containers
 
 #: How often a running test is searched for new bugs.
@@ -39,6 +40,13 @@ def show_confirmed(failure: Failure, console: Console) -> None:
     console.print(Text.assemble(("FAIL ", "bold red"), indented(what + place)), soft_wrap=True)
 
 
+def _tested(test: LockTestResult) -> str:
+    """Return the adapter and the server, and the versions that their names lack."""
+    folder = RunFolder(Path(test.folder))
+    named = f"{test.library} on {test.server}"
+    return containers.with_mounts(named + software.beside(named, folder), folder)
+
+
 def of(test: LockTestResult, *, drawn: bool = False) -> Summary:
     """Return the summary. Its entries have their diagrams only if `drawn`, which takes time."""
     bugs = [
@@ -50,7 +58,7 @@ def of(test: LockTestResult, *, drawn: bool = False) -> Summary:
         "; ".join(_news(test)),
         f"{test.tally} in {test.seconds:.0f} s",
         severity=test.summary,
-        facts=[("Tested", containers.with_mounts(f"{test.library} on {test.server}", RunFolder(Path(test.folder))))],
+        facts=[("Tested", _tested(test))],
         bugs=bugs,
         tables=list(_tables(test)),
         rows=[("Coverage", coverage.sentence(test.coverage))] if test.coverage else [],

@@ -14,7 +14,7 @@ from checker.faults.traits import Effect, Topology, traits
 from checker.history import NEMESIS, OPEN, Event, Operation
 from checker.operations import is_answered
 from checker.timeline import NANOSECONDS, Leader, Timeline
-from checker.verdict import Fault
+from checker.verdict import Fault, linked_clients
 from fencepost.results.diagnosis.first_violations import shown_at
 from nemesis.kinds import MEMBERSHIP, TRANSFER
 
@@ -171,7 +171,7 @@ class Cluster:
     def hit_by(self, fault: Fault, names: Iterable[str]) -> list[str]:
         """Return those of the names that a fault hit. A partition hits the nodes that it leaves no majority, if any."""
         alone = [node for node in self.nodes if fault.cuts and self.lacks_majority(node, [fault])]
-        return sorted(set(names).intersection(alone or fault.targets))
+        return sorted(set(names).intersection(linked_clients(fault.cuts) or alone or fault.targets))
 
     def takes_out(self, fault: Fault, node: str) -> bool:
         """Return whether a fault stops a node, or leaves it without a majority together with those before it."""

@@ -8,7 +8,7 @@ from checker.faults.traits import Topology, traits
 from checker.history import Operation
 from checker.operations import LOST
 from checker.timeline import NANOSECONDS, Leader
-from checker.verdict import Fault, describe_cuts
+from checker.verdict import Fault, describe_cuts, linked_clients
 from fencepost.results.diagnosis.clusters.cluster import Cluster, restarts, shifts_clock
 from nemesis.kinds import CLIENT_KILL, MEMBERSHIP
 
@@ -61,7 +61,10 @@ def _happening(fault: Fault, cluster: Cluster, *, past: bool) -> str:
     is_of_links = kind.group == "links"
     if fault.cuts and kind.topology is not Topology.CUT:
         effect = kind.participle if is_of_links and kind.participle else f"hit by the fault {fault.kind}"
-        return f"links of {listed(map(cluster.named, fault.targets or cluster.nodes))} {_TO_BE[past, True]} {effect}"
+        nodes = listed(map(cluster.named, fault.targets or cluster.nodes))
+        clients = linked_clients(fault.cuts)
+        links = f"between {listed(clients)} and {nodes}" if clients else f"of {nodes}"
+        return f"links {links} {_TO_BE[past, True]} {effect}"
     if fault.cuts:
         return _cut(fault, cluster, leader, past=past)
     if not fault.targets:
@@ -114,7 +117,10 @@ def _jumps(fault: Fault, jump_ns: float, *, past: bool) -> str:
 
 def _cut(fault: Fault, cluster: Cluster, leader: str | None, *, past: bool) -> str:
     cuts = [(cluster.named(source), cluster.named(target)) for source, target in fault.cuts]
-    text = describe_cuts(cuts, list(map(cluster.named, fault.targets))) if fault.kind == "partition" else None
+    clients, nodes = linked_clients(fault.cuts), list(map(cluster.named, fault.targets))
+    if len(clients) > 1 and nodes:
+        return f"links between {', '.join(clients)} and {', '.join(nodes)} fail{'ed' * past}"
+    text = describe_cuts(cuts, [*clients, *nodes]) if fault.kind == "partition" else None
     if text is None:
         alone = [cluster.named(node) for node in cluster.nodes if cluster.lacks_majority(node, [fault])]
         sides = sorted({listed(map(cluster.named, cluster.side(node, [fault]))) for node in cluster.nodes})

@@ -50,9 +50,14 @@ def _stale_token(run, client, stale, other, higher):
     return any(run.end_s(first) <= run.end_s(second) for first in earlier for second in later)
 
 
+def _granted_s(run, grant):
+    """Return when the server got a grant's last request, or else when its client was told."""
+    return min([run.end_s(grant), *map(run.arrival_s, run.during(grant)[-1:])])
+
+
 def changed_hands(run, client, time_s, rival=None):
     """Return whether another caller was granted the lock after this client, and before a time."""
-    own = [run.end_s(grant) for grant in run.grants(client, run.cited) or run.grants(client)]
+    own = [_granted_s(run, grant) for grant in run.grants(client, run.cited) or run.grants(client)]
     return bool(own) and any(min(own) < run.end_s(grant) <= time_s for grant in run.grants(rival))
 
 

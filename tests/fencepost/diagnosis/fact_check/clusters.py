@@ -72,6 +72,11 @@ def _cut(run, nodes, verb, others):
     return [fault for fault in _of_kind(run, "partition", nodes) if said <= run.cuts(fault)]
 
 
+def _of_clients(run, kind, clients, nodes):
+    ends = {*clients.split(", "), *run.nodes_in(nodes)}
+    return [fault for fault in _of_kind(run, kind, nodes) if {end for link in run.cuts(fault) for end in link} == ends]
+
+
 def _cut_from_majority(run, nodes):
     faults = _of_kind(run, "partition", nodes)
     return [fault for fault in faults if all(run.is_minority(node, [fault]) for node in run.nodes_in(nodes))]
@@ -250,6 +255,7 @@ CLAUSES = {
     "{nodes} (?:was|were) hit by the fault ([a-z-]+)": _hit,
     r"\((\w+)\)": that(lambda run, fault, change: run.detail(fault).get("change") == change),
     rf"\({SIZE}\)": that(has_size),
+    r"(?:after the )?([a-z-]+) between (client-\d+(?:, client-\d+)*) and {nodes}": _of_clients,
     "a partition separated {nodes} (from) {nodes}": _cut,
     r"the leader changed more often than allowed: (\d+) times, with a limit of (\d+)": lambda run, count, limit: (
         int(limit) < int(count) < len(run.leaders())

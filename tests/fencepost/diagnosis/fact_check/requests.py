@@ -103,8 +103,10 @@ def _removed(run, client, file, start_s, end_s):
 
 
 def _removed_unwritten(run, client, file):
-    writes = run.sent(name=f"write {file}")
-    return any(_removed(run, client, file, seconds(one), run.arrival_s(one)) for one in writes)
+    fills = f"write {file}", f"create {file}/", f"mkdir {file}/"
+    others = (grant for grant in run.grants(among=run.cited) if str(run.client(grant)) != str(client))
+    writes = ((grant, one) for grant in others for one in run.during(grant) if label(one).startswith(fills))
+    return any(_removed(run, client, file, run.start_s(grant), run.arrival_s(one)) for grant, one in writes)
 
 
 def _was_refused(run, call, name):
@@ -221,6 +223,12 @@ CLAUSES = {
         run.reply(one) == reply and changed_hands(run, client, seconds(one)) for one in run.sent(client, name=name)
     ),
     r"{client} removed (\S+) before the client that created it wrote to it": _removed_unwritten,
+    "{client} removed the lock that {client} was acquiring": lambda run, client, victim: any(
+        _removed(run, client, "", run.start_s(grant), run.end_s(grant)) for grant in run.grants(victim, run.cited)
+    ),
+    r"{client} removed (\S+), which {client} had created": lambda run, client, file, victim: any(
+        _removed(run, client, file, seconds(one), run.shown_s) for one in run.sent(victim) if file in label(one)
+    ),
     "{request} succeeded for {client}, although the holder's file existed": lambda run, name, client: any(
         not _has_failed(run, one) and run.holding(None, run.arrival_s(one)) for one in run.sent(client, name=name)
     ),
