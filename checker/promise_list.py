@@ -82,10 +82,11 @@ def survivals_of(promises: Promises, *, nodes: int, has_leader: bool) -> Iterato
     yield from (Promise.CLIENT_KILLS, Promise.CLIENT_PAUSES, Promise.REQUESTS)
     if not nodes:
         return
-    if "restart" in promises.survives:
+    # Tokens exist to fence off the holders that a restart forgets, so they must survive it even if locks need not.
+    if "restart" in promises.survives or promises.tokens != "none":
         yield Promise.FULL_CRASHES if nodes > 1 else Promise.KILLS
-        if promises.fsync != "deferred":
-            yield Promise.POWER
+    if "restart" in promises.survives and promises.fsync != "deferred":
+        yield Promise.POWER
     if nodes > 1 and "minority" in promises.survives:
         yield from (Promise.KILLS, Promise.PARTITIONS, Promise.PAUSES, Promise.STOPS)
     if nodes > 1 and has_leader and "failover" in promises.survives:

@@ -38,7 +38,7 @@ def adapter_scenario(
 
 def scenario_or_adapter(path: Path, compose: Sequence[Path] | None, hosts: Path | None = None) -> Scenario:
     """Load a scenario, or return one without faults for the adapter of that name. Raises UserError, ScenarioError."""
-    if _names_adapter(path):
+    if names_adapter(path):
         return replace(adapter_scenario(str(path), LockTestSpec(), None, compose, hosts), name=path.name, test=None)
     if compose:
         raise UserError(f"--compose needs an adapter, but {path} is none; a scenario has the field `compose`")
@@ -48,7 +48,7 @@ def scenario_or_adapter(path: Path, compose: Sequence[Path] | None, hosts: Path 
     return scenario
 
 
-def _names_adapter(path: Path) -> bool:
+def names_adapter(path: Path) -> bool:
     """Return whether an argument is meant as an adapter, even one with a mistake, which must then be reported."""
     if shipped.resolve(path) != path:
         return False

@@ -10,6 +10,7 @@ from typer.core import TyperGroup
 
 from fencepost.basics.exits import Exit, Finished, UserError
 from fencepost.basics.terminal_escaping import indented
+from fencepost.commands.adapter_options import names_adapter
 from fencepost.commands.app import (
     EPILOG,
     FromOption,
@@ -51,7 +52,9 @@ app.add_typer(audit_app, name="audit")
 
 @audit_app.command("run", epilog=EPILOG)
 def audit_run(
-    scenarios: Annotated[list[Path], typer.Argument(metavar="SUITE...", help="Suites, scenarios or folders of them.")],
+    scenarios: Annotated[
+        list[Path], typer.Argument(metavar="SUITE...", help="Suites, scenarios, folders of them, or an adapter.")
+    ],
     subject: Annotated[
         str, typer.Option(metavar=release_artefacts.METAVAR, help="The wheel, sdist, folder, program or image to test.")
     ],
@@ -77,8 +80,14 @@ def audit_run(
     build: Annotated[
         bool, typer.Option("--build", help="First build the image, wheel or sdist from this checkout, or else pull it.")
     ] = False,
+    suite_only: Annotated[
+        bool, typer.Option("--suite-only", help="Add no cases for the promises that the suite leaves untested.")
+    ] = False,
 ) -> None:
     """Run a suite against a release artefact and record the result.
+
+    The audit then runs the cases of `test` for each promise of the lock that is still untested, so an adapter needs no
+    suite. It adds no fault on SSH hosts or existing servers.
 
     The artefact (--subject) replaces the package, program or image of the same name in the scenarios. If no scenario
     uses it, the audit says so and cannot pass. On SSH hosts, it must be the file or folder that is
@@ -87,8 +96,11 @@ def audit_run(
     expect_implied_place(place, hosts)
     console = make_console(False)
     only_safety = SAFETY in parse_fail_on(fail_on, (ANY, SAFETY))
+    adapters = [path for path in scenarios if not path.is_dir() and names_adapter(path)]
+    if adapters and suite_only:
+        raise UserError(f"--suite-only: {adapters[0]} is an adapter, so nothing would run; name a suite instead")
     audit = runner.run(
-        scenarios,
+        [path for path in scenarios if path not in adapters],
         subject,
         out,
         console,
@@ -101,6 +113,8 @@ def audit_run(
         keep_data=keep_data,
         hosts=hosts,
         build=build,
+        adapters=list(map(str, adapters)),
+        suite_only=suite_only,
     )
     terminal.show(audit.summary(out), console)
     raise Finished(audit.assessment.result.exit if strict else audit.assessment.suite.exit)

@@ -169,6 +169,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     chances: dict[str, FaultCounts] = {}
     #: Why the first case of each row of `left_out` did not run, unless the test just ended before it.
     left_out_reasons: dict[str, str] = {}
+    #: Whether an audit has added it, with only the cases of the promises that its suite left untested.
+    is_added: bool = False
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))

@@ -9,13 +9,14 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from checker.claims.catalog import CATALOG
+from checker.promise_list import Promise
 from cluster.quantities import NS_PER_MS, format_duration
-from fencepost.scenario import renamed_cases
+from fencepost.scenario import promise_cases, renamed_cases
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of
 from nemesis.walk.moves import MOVES
 
-FIELDS = ("thorough", "lease", "only", "fork", "for", "search", "explore")
+FIELDS = ("thorough", "lease", "only", "fork", "for", "search", "explore", "promises")
 SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going", "until")
 #: The scenario's fields that each case sets for itself.
 GENERATED = ("time_limit", "workload", "nemesis", "recovery", "coverage", "nodes")
@@ -86,6 +87,8 @@ class LockTestSpec:
     earlier: tuple[frozenset[str], ...] = ()
     #: The cases that a search skips, because its suite has just run them.
     done: frozenset[str] = frozenset()
+    #: In a test that an audit has added: the promises whose cases run.
+    promises: tuple[Promise, ...] = ()
 
     @property
     def usual_ns(self) -> int:
@@ -103,6 +106,8 @@ class LockTestSpec:
         return SEARCH_NS / 1e9 if endless else math.inf
 
     def selects(self, case: str) -> bool:
+        if self.promises and not self.only:
+            return case in promise_cases.ALWAYS or promise_cases.covers(self.promises, case)
         patterns = (spelling for pattern in self.only for spelling in renamed_cases.spellings(pattern))
         return not self.only or any(fnmatchcase(case.lower(), f"*{pattern}*") for pattern in patterns)
 
@@ -116,6 +121,8 @@ class LockTestSpec:
         if self.search is not None:
             return {"search": self.search.to_dict(), "lease": lease, "fork": self.fork, **budget}
         plain = {"thorough": self.thorough, "lease": lease, "only": list(self.only), "fork": self.fork, **budget}
+        if self.promises:
+            plain["promises"] = [promise.key for promise in self.promises]
         return plain if self.explore is None else {**plain, "explore": self.explore.to_dict()}
 
 
@@ -144,7 +151,13 @@ def of_fields(fields: Fields) -> LockTestSpec:
         fields.get("for", _budget_ns, None),
         search=fields.get("search", _search, None),
         explore=fields.get("explore", _explore, None),
+        promises=fields.get("promises", lambda keys: keys.each("promises", _promise), ()),
     )
+
+
+def _promise(item: Item) -> Promise:
+    by_key = {promise.key: promise for promise in Promise}
+    return by_key[one_of(tuple(by_key))(item)]
 
 
 def _explore(item: Item) -> ExploreSpec:

@@ -184,6 +184,7 @@ test:
     for: duration | Run the most valuable cases that fit into this time.
   search: search | Search a cluster with random faults instead of running the cases.
   explore: explore | Run random sequences of actions after the cases.
+  promises: text[] | Run only the cases of these promises, as an audit does.
 search:
   kinds: fault_kind[] | The faults to draw from.
   nodes: *nodes

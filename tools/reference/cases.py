@@ -37,6 +37,7 @@ from fencepost.campaigns.locktest.clusters import (
 )
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.campaigns.locktest.sequences import actions, named_cases
+from fencepost.scenario import promise_cases
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tools.reference.markdown import code, definitions
@@ -95,6 +96,9 @@ def blocks() -> Iterator[str]:
         if module is contention_cases:
             confirmation = contention_cases.many_calls(locks[0])
             rows.append((confirmation.name, f"{confirmation.title} (only to confirm a hang)"))
+        if module is server_cases:
+            power = server_cases.power_cut(locks[0])
+            rows.append((power.name, f"{power.title} (on your own server, or in an audit)"))
         yield from _section(f"## {title}", rows)
     through = [
         (node_cases.EACH_NODE, f"{node_cases.EACH_NODE_TITLE} (even if `-k` does not select it)"),
@@ -110,6 +114,13 @@ def blocks() -> Iterator[str]:
     added = [("CASE+STEP.REQUEST.FAULT", "the case, with the fault at that request of its step")]
     yield from _section("## Faults in rarely run code", added)
     yield from _cluster_cases(locks[0])
+    yield "## Promises"
+    yield (
+        "An [audit](../guides/audits.md) runs these cases for each promise that its suite left untested. With them go "
+        f"the calls above, and {code(*promise_cases.ALWAYS)}."
+    )
+    cases = promise_cases.CASES.items()
+    yield "\n".join(f"- `{promise.key}`: {promise.sentence}: {code(*names)}" for promise, names in cases)
 
 
 def _sample_locks() -> Iterator[LockUnderTest]:

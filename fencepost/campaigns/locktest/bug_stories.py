@@ -75,7 +75,9 @@ class BugStories:
 
     def __init__(self, subject: LockUnderTest, folder: RunFolder, jobs: int | None = None) -> None:
         search = subject.spec.search
-        self._is_replay = search is not None and search.until is not None
+        is_replay = search is not None and search.until is not None
+        # A release waits for the test that its audit has added, and the failed case replays the bug as it is.
+        self._needs_none = is_replay or bool(subject.spec.promises)
         self._is_scripted = search is None
         self._folder = folder
         self._jobs = jobs
@@ -90,7 +92,7 @@ class BugStories:
         """
         runs = {run.attempt.relative_to(self._folder.path): run.attempt.outcome for run in log.runs}
         wanted = []
-        for bug in () if self._is_replay else result.failures:
+        for bug in () if self._needs_none else result.failures:
             new = [part for part in bug.parts if not part.tolerated and part.id not in known]
             failure = next(iter(new), None)
             if failure is None or failure.folder not in runs or mistakes.blames_client(failure.mistake):

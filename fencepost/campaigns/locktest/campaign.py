@@ -73,6 +73,8 @@ class Campaign:
     def stop_reason(self) -> str:
         if self.stops_at_first_bug:
             return "the search ended at its first bug; --keep-going goes on"
+        if self.subject.spec.promises:
+            return "the added cases ended at their first bug; `fencepost test` finds the others"
         return "-x ended the test early"
 
     @property

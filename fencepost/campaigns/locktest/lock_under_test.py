@@ -63,6 +63,10 @@ class LockUnderTest:
         """Whether clients reach the lock through connections, rather than through one machine's files."""
         return self.base.system != "files"
 
+    def allows(self, case: Scenario) -> bool:
+        """Return whether a case may run. On the user's hosts, an audit adds no fault that they did not ask for."""
+        return not (case.nemesis and self.spec.promises and self.base.on_hosts)
+
     def can(self, call: str) -> bool:
         return call in self.adapter.can or self.adapter.may_have_more
 

@@ -15,6 +15,7 @@ from fencepost.campaigns.locktest.sequences import generation, scripts
 from fencepost.campaigns.locktest.sequences.model import traits_of
 from fencepost.scenario import Expectation, Scenario, adapters, fault_plan
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
+from fencepost.scenario.model import RECOVER_ALL
 from fencepost.scenario.reader import NAME_CHARACTERS_MAX
 from fencepost.scenario.workload import LIBRARY_PLACEHOLDER
 
@@ -28,7 +29,7 @@ def has_cluster(scenario: Scenario) -> bool:
 
 def is_searched_whole(scenario: Scenario) -> bool:
     """Return whether the scenario's lock gets one continuous search, instead of a run for each seed."""
-    return scenario.library is not None and _can_be_tested(scenario)
+    return scenario.library is not None and can_be_tested(scenario)
 
 
 def searches_cluster(scenario: Scenario, *, sequences: bool = False) -> bool:
@@ -41,7 +42,7 @@ def search(
     scenario: Scenario, seed: int, budget_ns: int | None, spec: SearchSpec, *, sequences: bool = False
 ) -> Scenario:
     """Return the continuous search of the scenario's cluster. Without one, or with `sequences`, that of its library."""
-    test = replace(scenario.test or LockTestSpec(), only=(), budget_ns=budget_ns)
+    test = replace(scenario.test or LockTestSpec(), only=(), promises=(), budget_ns=budget_ns)
     if not searches_cluster(scenario, sequences=sequences):
         explore = ExploreSpec(spec.periods and spec.periods * CASES_PER_SEED, spec.keep_going)
         return _as_test(without_expectations(scenario, seed), replace(test, search=None, explore=explore))
@@ -73,6 +74,12 @@ def test_of_case(case: Scenario, spec: LockTestSpec) -> Scenario:
     return _as_test(base, spec)
 
 
+def test_of_lock(scenario: Scenario, spec: LockTestSpec, name: str) -> Scenario:
+    """Return a `fencepost test` of the code and the servers of any scenario, without what its own steps needed."""
+    base = replace(without_expectations(scenario, 0), roles={}, repeat=1, recovery=RECOVER_ALL, leader_changes_max=None)
+    return _as_test(replace(base, name=name[:NAME_CHARACTERS_MAX], adjusted=()), spec)
+
+
 def name_of_test(case: str) -> str:
     """Return the scenario name of `test_of_case`."""
     return f"test-{case}"[:NAME_CHARACTERS_MAX]
@@ -88,7 +95,7 @@ def without_expectations(scenario: Scenario, seed: int) -> Scenario:
     )
 
 
-def _can_be_tested(scenario: Scenario) -> bool:
+def can_be_tested(scenario: Scenario) -> bool:
     return scenario.place == "local" or scenario.is_deployed
 
 

@@ -15,6 +15,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.gates.audit import untested
 from fencepost.gates.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.gates.audit.fault_table import RULES, FaultTable
+from fencepost.gates.audit.promise_table import PromiseTable
 from fencepost.gates.audit.scope import Scope
 from fencepost.gates.suites import sanity_checks
 from fencepost.gates.suites.summary import Summary as Suite
@@ -74,9 +75,12 @@ class AuditedRun:
             yield "other code than --subject was tested" + (f" ({differences})" if differences else "")
         if self.open_bug:
             yield "a run showed a known open bug"
-        if self.scope and self.scope.test.unsupported:
+        # What an added test could not do shows in the table of promises.
+        if self.scope is None or self.scope.test.is_added:
+            return
+        if self.scope.test.unsupported:
             yield f"this machine cannot inject some faults ({', '.join(self.scope.test.unsupported)})"
-        if self.scope and any(case.starved for case in self.scope.cases):
+        if any(case.starved for case in self.scope.cases):
             yield "cases lacked CPU"
 
     @cached_property
@@ -107,6 +111,13 @@ class Assessment:
     earlier: Sequence[EarlierBug] = ()
     #: The checks and faults that no run had.
     in_no_run: Sequence[str] = ()
+    #: Why the audit did not fill its gaps.
+    notes: Sequence[str] = ()
+
+    @cached_property
+    def promises(self) -> PromiseTable:
+        """It has no rows in an audit of an earlier release."""
+        return PromiseTable(RunFolder(run.entry.folder) for run in self._real if run.entry.folder)
 
     @property
     def distrust(self) -> list[str]:
@@ -123,7 +134,12 @@ class Assessment:
         """The suite's result with the warnings, so its exit code is that of `--strict`."""
         gaps = [*self.suite.result.gaps, *(Gap(Kind.WARNING, reason) for reason in self._warnings())]
         if self.in_no_run:
-            gaps.append(Gap(Kind.NOT_TESTED, ", ".join(map(untested.in_words, self.in_no_run))))
+            gaps.append(
+                Gap(
+                    Kind.NOTE, f"checks and faults that no run had: {', '.join(map(untested.in_words, self.in_no_run))}"
+                )
+            )
+        gaps += (Gap(Kind.NOTE, note) for note in self.notes)
         gaps += (Gap(Kind.DETAIL, line) for scope in self.scopes for line in scope.gaps)
         for run in self.runs:  # the evidence states every caveat, even those that a suite leaves to a run's report
             details = (gap for gap in run.result.gaps if gap.kind is Kind.DETAIL)
@@ -166,6 +182,8 @@ class Assessment:
             return f"has incomplete evidence: {self.suite.gaps[0]}"
         if warnings := dict.fromkeys(gap.reason for gap in self.result.blocking):
             return f"needs a review: {'; '.join(warnings)}"
+        if promises := self.promises.untested():
+            return f"showed no violation; not tested: {', '.join(promise.topic for promise in promises)}"
         return "showed no violation"
 
     def _warnings(self) -> Iterator[str]:
@@ -188,6 +206,8 @@ class Assessment:
             fields[f"{_value(runs).lower()}Tests"].append(name)
         if self.table is not None:
             fields |= {"faults": self.table.to_dict(), "basicFaultsNotRun": self.table.missing()}
+        if promises := self.promises.to_list():
+            fields["promises"] = promises
         return fields | {"subjectTied": self.tied, "openBugs": self.open_bugs}
 
     @property

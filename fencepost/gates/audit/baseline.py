@@ -16,7 +16,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.replays import edits, promise_changes
 from fencepost.findings import damage, storage
 from fencepost.gates.audit.earlier_bugs import EarlierBug
-from fencepost.gates.audit.fault_table import FaultTable
+from fencepost.gates.audit.fault_table import FaultTable, is_added
 from fencepost.gates.suites import comparison
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs.store import index
@@ -58,7 +58,8 @@ class Baseline:
     def left_out(self, now: Sequence[index.Run]) -> list[str]:
         """Return the scenarios of an earlier audit that have no run now. A store has replays and trials too."""
         ran = {run.scenario for run in now}
-        return sorted({run.scenario for run in self._tested} - ran) if self._is_audit else []
+        added = {run.scenario for run in self._tested if run.path and is_added(RunFolder(run.path))}
+        return sorted({run.scenario for run in self._tested} - ran - added) if self._is_audit else []
 
     def _last_tests(self) -> list[index.Run]:
         """Return the runs without planted bugs. A store grows every night, so only a scenario's last run counts."""

@@ -29,6 +29,7 @@ from checker.chance_counts import ONE_HOLDER, TOKENS, Chances, Count, FaultCount
 from checker.claims.catalog import of_family
 from checker.claims.claim import AuditColumn, Family
 from checker.claims.coverage import FAULT_KINDS
+from checker.grouping import grouped
 from checker.history import HistoryError
 from checker.verdict import ClaimResult, Fault, Verdict
 from cluster import systems
@@ -63,8 +64,10 @@ OTHER_CHECKS, SERVES = AuditColumn.OTHER.value, AuditColumn.SERVES.value
 COLUMNS: Mapping[str, Sequence[str]] = {
     column.value: [name for name, claim in checker.CATALOG.items() if claim.audited is column] for column in AuditColumn
 }
-#: The version of these rules. Under earlier ones, every fault of a run shares its passes; see `FaultTable.as_stated`.
-RULES = 4
+#: The version of an audit's rules, the checker's included.
+RULES = 5
+#: Under earlier rules than these, every fault of a run shares its passes; see `FaultTable.as_stated`.
+RULES_WITH_CHANCES = 4
 #: If one of these faults took effect, a lock must have been held across it, unless the lock need not survive it.
 _RESTARTS = (KILLS, FULL_CRASHES, POWER, STOPS)
 _OUTAGES = (PARTITIONS, PAUSES)
@@ -131,12 +134,23 @@ class FaultTable:
         self._stated_missing: Sequence[str] = ()
         #: The reduced runs of a test's bugs, by each run that showed them.
         self._stories: defaultdict[Path, list[RunFolder]] = defaultdict(list)
-        for run in runs:
-            self.has_library |= bool(run.section("library"))
-            self._survives_restart |= rules >= RULES and _must_survive_restart(run)
-            test = read_test(run.path)
-            chances = self._add_run(run) if test is None else self._add_test(run, test)
-            self.chances = chance_counts.total([self.chances, chances])
+        by_origin = grouped(runs, is_added)
+        for run in by_origin.get(False, ()):
+            self._add(run)
+        #: How often each row's event happened in the suite's own runs. What the audit adds raises no demand on it.
+        self.in_suite = {name: self.times(name) for name in ROWS}
+        demands = self.has_cluster, self._survives_restart
+        for run in by_origin.get(True, ()):
+            self._add(run)
+        if False in by_origin:
+            self.has_cluster, self._survives_restart = demands
+
+    def _add(self, run: RunFolder) -> None:
+        self.has_library |= bool(run.section("library"))
+        self._survives_restart |= self._rules >= RULES_WITH_CHANCES and _must_survive_restart(run)
+        test = read_test(run.path)
+        chances = self._add_run(run) if test is None else self._add_test(run, test)
+        self.chances = chance_counts.total([self.chances, chances])
 
     def as_stated(self, faults: Mapping[str, Any], missing: Sequence[str]) -> None:
         """Withdraw the passes that a statement under earlier rules did not claim. Those rules are no longer applied."""
@@ -174,11 +188,12 @@ class FaultTable:
         A lock that promises to survive none of them must have had that chance elsewhere.
         """
         is_violated = any(row.cells.get(ONE_HOLDER, Cell()).state is State.BROKEN for row in self.rows.values())
-        if self._rules < RULES or is_violated:
+        if self._rules < RULES_WITH_CHANCES or is_violated:
             return []
-        required = [*self.basic, *_OUTAGES]
-        required += _RESTARTS if self._survives_restart else ()
-        required += [FAILOVERS] if self.has_cluster else []
+        promised = [*_OUTAGES]
+        promised += _RESTARTS if self._survives_restart else ()
+        promised += [FAILOVERS] if self.has_cluster else []
+        required = [*self.basic, *(name for name in promised if self.in_suite[name])]
         is_ever_exclusive = any(self.count(name).chances for name in ROWS)
         ran = ((name, self.count(name)) for name in ROWS if name in required and self.times(name))
         return [name for name, count in ran if not (count.chances or (count.unpromised and is_ever_exclusive))]
@@ -236,7 +251,7 @@ class FaultTable:
 
     def _add_search(self, test: LockTestResult, search: SearchFigures) -> None:
         """Count a search's faults. Those of the periods that it deleted give no pass: nothing shows what they met."""
-        no_chances = None if self._rules < RULES else FaultCounts()
+        no_chances = None if self._rules < RULES_WITH_CHANCES else FaultCounts()
         for kind, times in search.faults.items():
             row = self.rows[row_of(kind)]
             figures = search.activity.faults.get(kind) if search.activity else None
@@ -260,10 +275,10 @@ class FaultTable:
             on_leader = hits_leader(fault, cluster) if has_leader else None
             self.rows[row_of(fault.kind)].count(fault.kind, 1, on_leader)
         results = read_results(run)
-        chances = {} if self._rules < RULES else results.chances or _recounted(run, cluster.history)
+        chances = {} if self._rules < RULES_WITH_CHANCES else results.chances or _recounted(run, cluster.history)
         self._stored = chance_counts.total([self._stored, chances])
         rows = by_row(chances)
-        met = {name: None if self._rules < RULES else rows.get(name, FaultCounts()) for name in ROWS}
+        met = {name: None if self._rules < RULES_WITH_CHANCES else rows.get(name, FaultCounts()) for name in ROWS}
         for claim, checked in results.claims.items():
             state = _state_of(checked) if states is None else states.get(claim, State.NOT_EXERCISED)
             stories = self._stories.get(run.path, [run])
@@ -274,6 +289,12 @@ class FaultTable:
                 for name in _rows_of(faults) - blamed:
                     self.rows[name].mark(claim, State.HELD, counts=met[name])
         return chances
+
+
+def is_added(run: RunFolder) -> bool:
+    """Return whether the run is a test that its audit has added to the suite."""
+    test = read_test(run.path)
+    return test is not None and test.is_added
 
 
 def _must_survive_restart(run: RunFolder) -> bool:

@@ -48,7 +48,9 @@ class Overview:
             return
         for name in ROWS:
             now, before = self.table.rows[name], self.previous.rows[name]
-            if now.times < SHARE_MIN * before.times:
+            # How many faults an audit adds depends on what its suite happened to miss.
+            usual = min(before.times, max(1, self.previous.in_suite[name]))
+            if now.times < SHARE_MIN * usual:
                 yield f"{name}: {now.times:,} instead of {before.times:,}"
         for column in _checked(self.previous):
             if column not in _checked(self.table):

@@ -5,8 +5,9 @@ from __future__ import annotations
 import platform
 import shlex
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,7 @@ from fencepost.runs.provenance import containers
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
 PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"
+CHANCE = "A chance is a call that would have got a wrong answer if the promise were broken."
 _ADVICE = {PASSED: "no release blocker found", WARNED: "review before you ship", FAILED: "not ready to ship"}
 
 
@@ -53,6 +55,7 @@ class Audit:
     #: The stored files that still name the user's home directory.
     private: Sequence[Path] = ()
     baseline_table: FaultTable | None = None
+    ended: datetime = field(default_factory=lambda: datetime.now(UTC))
 
     @property
     def worse(self) -> list[str]:
@@ -70,9 +73,13 @@ class Audit:
         rows += (("Note", f"{file} names your home directory") for file in private.values())
         return replace(
             summary,
-            facts=[("Tested", self._tested())],
+            facts=[
+                ("Artefact", f"{self.subject.release}, sha256:{self.subject.sha256}"),
+                ("Date", f"{self.ended:%Y-%m-%d %H:%M} UTC"),
+                ("Tested", self._tested()),
+            ],
             bugs=[bug.with_id(command(self._replay(bug.folder))) for bug in self._bugs()],
-            tables=[Overview(self.assessment.table or FaultTable(), self.baseline_table).worded(), self._comparison()],
+            tables=[*self._fault_tables(), *self._promise_tables()],
             rows=rows,
             footer=[("Report", str(out / PAGE))],
         )
@@ -84,10 +91,32 @@ class Audit:
         summary = replace(
             summary,
             severity=_ADVICE[summary.word],
-            facts=[*summary.facts, *self._facts().items()],
+            facts=[*summary.facts, ("Adapter", self._adapters())],
+            tables=self._fault_tables(),
             bugs=list(map(_with_replay, summary.bugs, replays)),
         )
-        return html.page(summary, out, _picture, "audit.html", earlier=self.assessment.earlier)
+        return html.page(
+            summary,
+            out,
+            _picture,
+            "audit.html",
+            earlier=self.assessment.earlier,
+            locks=self.assessment.promises.locks,
+            settings=self._settings(),
+            chance=CHANCE,
+        )
+
+    def _fault_tables(self) -> list[Table]:
+        return [Overview(self.assessment.table or FaultTable(), self.baseline_table).worded(), self._comparison()]
+
+    def _promise_tables(self) -> Iterator[Table]:
+        locks = self.assessment.promises.locks
+        for name, lock in locks.items():
+            rows = [["promise" if len(locks) == 1 else f"promise of {name}", "result", "evidence"]]
+            for row in lock.rows():
+                evidence = row.evidence if row.source is None else f"{row.evidence} {row.source.name}"
+                rows.append([row.promise.sentence, row.standing.value, evidence])
+            yield Table(name, rows, [CHANCE], detail=False)
 
     def _replay(self, run: Path) -> list[str]:
         # A run stores no image, so its replay would otherwise test the one that the project names.
@@ -114,12 +143,13 @@ class Audit:
             rows.append([row.scenario, row.change, row.before.describe(), row.after.describe(), bugs])
         return Table(f"Compared with {self.baseline}", rows)
 
-    def _facts(self) -> Mapping[str, str]:
+    def _adapters(self) -> str:
         # A bug may be an adapter's, and not the audited code's.
         adapters = {str(name) for folder in self._folders() if (name := folder.section("library").get("name"))}
+        return ", ".join(sorted(adapters)) or "none"
+
+    def _settings(self) -> Mapping[str, str]:
         return {
-            "sha256": str(self.subject.sha256),
-            "adapter": ", ".join(sorted(adapters)) or "none",
             "baseline": self.baseline or "none",
             "suite, seed": f"{self.suite}, {self.seed}",
             "deliberate bugs": str(sum(run.planted for run in self.assessment.runs)),
@@ -140,6 +170,7 @@ class Audit:
                 **assessment.predicate(),
                 "configuration": [{"name": SUMS, "digest": {"sha256": sums_digest}}],
                 "headline": f"{summary.news} ({summary.extent})",
+                "date": self.ended.isoformat(timespec="seconds"),
                 "faultRules": RULES,
                 "failOn": "safety" if self.only_safety else "any",
                 "ran": list(self.ran),

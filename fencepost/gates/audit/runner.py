@@ -21,6 +21,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
 from fencepost.campaigns.locktest.clusters import upgrades
 from fencepost.gates.audit import checksums, home_paths, portable_files, signing, subject_build, untested
+from fencepost.gates.audit.additions import Additions
 from fencepost.gates.audit.assessment import Assessment, AuditedRun, table_of
 from fencepost.gates.audit.baseline import Baseline
 from fencepost.gates.audit.bug_replays import BugReplays
@@ -36,6 +37,7 @@ from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.store import index, server_data
 from fencepost.scenario import Scenario, release_artefacts
+from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.suite_file import SuiteEntry
 
 
@@ -54,19 +56,25 @@ def run(
     keep_data: bool = False,
     hosts: Path | None = None,
     build: bool = False,
+    adapters: Sequence[str] = (),
+    suite_only: bool = False,
 ) -> Audit:
     """Run the suite and write the audit. Raises UserError, ScenarioError.
 
-    The arguments are validated before anything is written.
+    Unless `suite_only`, cases are added for the promises that the suite leaves untested. `adapters` are locks without
+    a suite. The arguments are validated before anything is written.
     """
     _check_output(out, key)
     collected = suite.collect(paths, seed, hosts=hosts)
-    own = suite.scenarios_of([entry for entry in collected if not entry.planted]).values()
+    tests = [_test_entry(adapter, hosts) for adapter in adapters]
+    own = suite.scenarios_of([entry for entry in (*collected, *tests) if not entry.planted]).values()
     artefact = subject_build.provide(artefact, own, lambda line: console.print(Text(indented(line))), build=build)
     subject, reference = release_artefacts.identify(artefact)
     before = None if baseline is None else Baseline(baseline)
     planned = _with_subject(collected, reference, previous)
     scenarios = [(planned[place], scenario) for place, scenario in suite.scenarios_of(planned).items()]
+    bare = [(entry, entry.load()) for entry in _with_subject(tests, reference, previous)]
+    scenarios += bare
     if previous is not None:
         _check_upgrade(scenarios, previous)
     real = [scenario for entry, scenario in scenarios if not entry.planted]
@@ -74,24 +82,35 @@ def run(
     store = _create_store(out)
     journal = Journal(None, seed)
     entries = runner.run(Plan(planned, seed=seed), journal, store, console, jobs)
+    planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
+
+    def audited(done: Sequence[SuiteRun]) -> list[AuditedRun]:
+        sha256 = str(_as_built(subject, done).sha256)
+        judged = (sanity_checks.safety_only(entry) if only_safety else entry for entry in done)
+        return [AuditedRun.of(entry, sha256, planted=entry.file in planted) for entry in judged]
+
+    additions = Additions(store, console, only_safety, interrupted=journal.interrupted)
+    if entries and not suite_only:
+        additions.fill_gaps(audited(entries), real)
+    for _, scenario in bare:
+        additions.test_adapter(scenario)
+    entries += additions.entries
     subject = _as_built(subject, entries)
     after = index.runs(store, keep=False)
-    replayed = BugReplays(out, subject, real, console, journal.interrupted)
+    replayed = BugReplays(out, subject, real, console, additions.interrupted)
     for report in before.reports if before else ():
         replayed.add(report)
-    entries = [sanity_checks.safety_only(entry) if only_safety else entry for entry in (*entries, *replayed.entries)]
     (store / "latest").unlink(missing_ok=True)
     if not keep_data:
         server_data.discard_in_store(store)
-    planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
-    runs = [AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries]
+    runs = audited([*entries, *replayed.entries])
     table = table_of(runs)
     shortfalls = _shortfalls(table, after, before) if before else ()
     in_no_run = untested.in_no_run(real, [run.entry for run in runs if not run.planted], table)
     audit = Audit(
         subject,
-        suite.title(paths),
-        Assessment(runs, table, shortfalls, replayed.bugs, in_no_run),
+        suite.title(paths) if paths else "none",
+        Assessment(runs, table, shortfalls, replayed.bugs, in_no_run, additions.notes),
         [replayed.applied_to(row) for row in comparison.compare(before.runs, after)] if before else [],
         before.describe() if before else None,
         seed,
@@ -107,6 +126,11 @@ def _check_output(out: Path, key: Path | None) -> None:
         raise UserError(f"{out}: already exists; an audit needs a new or empty directory")
     if key is not None and not (key.is_file() and shutil.which("ssh-keygen")):
         raise UserError(f"--sign: {key} must be an SSH key file, and ssh-keygen must be installed")
+
+
+def _test_entry(adapter: str, hosts: Path | None) -> SuiteEntry:
+    hosts_file = None if hosts is None else str(hosts.absolute())
+    return SuiteEntry(Path(Path(adapter).name), test=(adapter, LockTestSpec()), hosts=hosts_file)
 
 
 def _with_subject(entries: Sequence[SuiteEntry], reference: str, previous: str | None) -> list[SuiteEntry]:

@@ -57,6 +57,8 @@ class Scope:
         if self.test.search is not None:  # its cases are only the few periods that it kept
             return f"{self.name}: a search with {self.test.search.tally}"
         selection = "the thorough test" if self.spec.thorough else "the standard test"
+        if self.spec.promises:
+            selection = f"added for {counted(len(self.spec.promises), 'promise')}"
         if self.spec.only:
             selection += f", filtered to {', '.join(self.spec.only)}"
         ran, counts = counted(len(self.test.cases), "case"), self.to_dict()

@@ -50,7 +50,7 @@ def _missed_faults(scenarios: Sequence[Scenario], table: FaultTable) -> list[str
 def in_words(gap: str) -> str:
     """Return one of the statement's gaps for a reader who does not know the names of the checks."""
     claim = gap.removeprefix("the check ")
-    return gap if claim == gap else f"the check {vocabulary.check_with_key(claim)}"
+    return gap.removeprefix("the fault ") if claim == gap else f"the check {vocabulary.check_with_key(claim)}"
 
 
 def _claims(scenario: Scenario) -> list[str]:

@@ -16,7 +16,7 @@ import msgspec
 import checker
 from checker import verifier
 from checker.certificates.write import seal
-from checker.chance_counts import of_exclusion
+from checker.chance_counts import of_exclusion, of_promises
 from checker.claims import availability
 from checker.faults.exemptions import STARVATION
 from checker.history import HistoryError
@@ -29,7 +29,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.gates.audit import changed_rules, checksums, signing, subject_check
 from fencepost.gates.audit.assessment import FAILED, PASSED, WARNED, Assessment, AuditedRun, table_of
 from fencepost.gates.audit.earlier_bugs import EarlierBug, Fate
-from fencepost.gates.audit.fault_table import RULES
+from fencepost.gates.audit.fault_table import RULES, RULES_WITH_CHANCES
 from fencepost.gates.suites import sanity_checks
 from fencepost.gates.suites.entry_runner import entry_of
 from fencepost.results.gap import Kind
@@ -178,9 +178,9 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         audited = _listed_runs(stated, subject, entries, found)
         try:
             table = None if stated.faults is None else table_of(audited, stated.fault_rules)
-            if table is not None and stated.faults is not None and stated.fault_rules < RULES:
+            if table is not None and stated.faults is not None and stated.fault_rules < RULES_WITH_CHANCES:
                 table.as_stated(stated.faults, stated.basic_faults_not_run)
-            if stated.fault_rules < RULES:
+            if stated.fault_rules < RULES_WITH_CHANCES:
                 _add_current_rules(audited, stated, found)
         except (ScenarioError, UserError, msgspec.ValidationError) as problem:
             found.problems.append(f"the table of faults cannot be verified: {problem}")
@@ -337,6 +337,12 @@ def _compare_chances(stored: StoredRun, checked: checker.Results, name: str, fou
         f"{name}: states chances of a second holder across {kind}, but its history has none"
         for kind in stated
         if of_exclusion(stated, kind).chances and not of_exclusion(checked.chances, kind).calls
+    ]
+    recounted = of_promises(checked.chances)
+    found.problems += [
+        f"{name}: states that it tested {promise.topic}, but its history did not"
+        for promise, count in of_promises(stated).items()
+        if count and not recounted.get(promise)
     ]
 
 

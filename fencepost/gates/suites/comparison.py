@@ -176,7 +176,7 @@ def _is_fixed(bug: Bug, runs: Iterable[Run]) -> bool:
         if fair_replay.missing(bug.claim, across, test.chances):
             continue
         passed = {case.name for case in test.cases if case.state in (State.HELD, State.NOT_PROMISED)}
-        whole = test.passed and not (test.only or test.left_out or test.failures)
+        whole = test.passed and not (test.only or test.is_added or test.left_out or test.failures)
         answered = any(name in passed or is_replaced(name, test) for name in bug.cases)
         if passed.issuperset(bug.cases) or (whole and answered):
             return True

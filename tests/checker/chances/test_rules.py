@@ -89,6 +89,10 @@ def test_the_wrong_answer_to_a_chance_is_reported(rule):
     assert counts(lines, claim="available")[rule] == 0
 
 
+def test_the_death_of_a_holder_is_no_release():
+    assert counts(TAKEN_OVER + release(2, 1, "info killed"))[Promise.EXPIRY] == 1
+
+
 def test_a_waiter_tests_the_length_of_a_lease():
     assert counts(HELD + acquire(2, 2, took=7.5, wait_s=10))[Promise.LEASE_LASTS] == 1
 
@@ -171,7 +175,8 @@ REPLICATED = "minority partitions pauses clean-restarts"
         ({"clock": "wall"}, "clock-jumps"),
         ({"fsync": "deferred"}, "power-cuts"),
         ({"has_leader": False}, "failovers"),
-        ({"survives": ("failover", "minority")}, "full-crashes power-cuts"),
+        ({"survives": ("failover", "minority")}, "power-cuts"),
+        ({"survives": ("failover", "minority"), "tokens": "none"}, "tokens full-crashes power-cuts"),
         ({"survives": ("restart",)}, f"{REPLICATED} kills failovers"),
         ({"nodes": 1}, f"{REPLICATED} failovers full-crashes"),
         ({"nodes": 0}, f"{REPLICATED} failovers full-crashes kills power-cuts clock-jumps"),

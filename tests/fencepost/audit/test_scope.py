@@ -22,7 +22,9 @@ from tests.fencepost.printed import unwrapped
 def test_the_filter_and_the_untried_faults_are_in_the_page_the_statement_and_verify(tmp_path):
     (tmp_path / "flock.py").write_text(FLOCK)
     (tmp_path / "short.yaml").write_text("library: flock\ntest: {only: [kill]}\n")
-    done = everyones_lock.fencepost("audit", "short.yaml", "--subject", "flock.py", "--out", "audit", cwd=tmp_path)
+    done = everyones_lock.fencepost(
+        "audit", "short.yaml", "--suite-only", "--subject", "flock.py", "--out", "audit", cwd=tmp_path
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     statement = json.loads((file := tmp_path / "audit/statement.json").read_text())
     (scope,) = statement["predicate"]["tests"]

@@ -38,7 +38,7 @@ def test_lockd_runs_an_image_of_its_own_in_docker(image, place, runs):
 def test_only_the_program_that_ran_counts_as_tested(tmp_path, program, used):
     (tmp_path / "calm.yaml").write_text(CALM)
     subject = "--subject", Path(sys.executable).with_name(program)
-    done = fencepost("audit", "calm.yaml", *subject, "--out", "audit", cwd=tmp_path)
+    done = fencepost("audit", "calm.yaml", "--suite-only", *subject, "--out", "audit", cwd=tmp_path)
     assert done.stdout.startswith("warning") is not used
     verified = fencepost("audit", "verify", "audit", *subject, cwd=tmp_path)
     assert (verified.returncode, verified.stdout.split()[0]) == ((0, "tested") if used else (1, "subject"))
@@ -51,7 +51,7 @@ def test_verify_accepts_the_audited_project_until_its_code_changes(tmp_path):
     (project / "latch.py").touch()
     (tmp_path / "flock.py").write_text(f"{FLOCK}    packages = ['./release']\n")
     (tmp_path / "calm.yaml").write_text("library: flock\nworkload: {steps: [{client: 0, do: acquire}]}\n")
-    everyones_lock.fencepost("audit", "calm.yaml", "--subject", project, "--out", "audit", cwd=tmp_path)
+    everyones_lock.fencepost("audit", "calm.yaml", "--suite-only", "--subject", project, "--out", "audit", cwd=tmp_path)
     for changed, code in (("notes.txt", 0), ("latch.py", 1)):
         (project / changed).write_text("changed = True")
         assert fencepost("audit", "verify", tmp_path / "audit", "--subject", project).returncode == code
@@ -83,6 +83,6 @@ def test_an_audit_judges_the_code_in_the_image(tmp_path, request, step, code):
     request.addfinalizer(lambda: engine().images.remove(image))
     (tmp_path / "chaos.yaml").write_text(CHAOS)
     gate = "--subject", image, "--strict"
-    done = everyones_lock.fencepost("audit", "chaos.yaml", "--out", "audit", *gate, cwd=tmp_path)
+    done = everyones_lock.fencepost("audit", "chaos.yaml", "--suite-only", "--out", "audit", *gate, cwd=tmp_path)
     assert done.returncode == code, done.stdout + done.stderr
     assert fencepost("audit", "verify", tmp_path / "audit", *gate).returncode == code

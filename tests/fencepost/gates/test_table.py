@@ -30,7 +30,7 @@ ENTRY_POINTS = {
     "test": "fencepost test small_lock -x --jobs 2 -k holder-killed -k cluster.kill.leader -k cluster.restart-all",
     "run": "fencepost run starter.yaml --stop-at-first",
     "suite": "fencepost suite starter.yaml",
-    "audit": "fencepost audit starter.yaml --strict --subject small_server.py --out audit",
+    "audit": "fencepost audit starter.yaml --suite-only --strict --subject small_server.py --out audit",
     "pytest": "pytest test_small.py -o fencepost_store=store",
 }
 IN_CI = ("correct", "run"), ("forgets-at-failover", "run"), ("forgets-at-restart", "pytest"), ("never-expires", "suite")

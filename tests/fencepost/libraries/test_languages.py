@@ -84,7 +84,7 @@ def test_an_audit_runs_the_released_program_instead_of_the_working_copy(tmp_path
     (tmp_path / "story.yaml").write_text(TWO_ACQUIRES)
     (tmp_path / "suite.yaml").write_text("suite: release\nscenarios: [story.yaml]")
     assert fencepost("suite", "suite.yaml", cwd=tmp_path).returncode == 0
-    audit = fencepost("audit", "suite.yaml", "--subject", release, "--out", "audit", cwd=tmp_path)
+    audit = fencepost("audit", "suite.yaml", "--suite-only", "--subject", release, "--out", "audit", cwd=tmp_path)
     assert audit.returncode == 1, audit.stdout + audit.stderr
     assert "no run used" not in audit.stdout
 

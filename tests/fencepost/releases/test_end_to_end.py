@@ -48,7 +48,9 @@ def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
     git(repository, "checkout", "-q", "v1.0")
     for version, code, result in [("1.1", 1, "FAILED"), ("1.2", 0, "WARNED")]:
         out, wheel = tmp_path / f"audit-{version}", wheel_of(tmp_path, version)
-        assert f"latch {version}" in fencepost(code, "audit", "chaos/load.yaml", "--subject", wheel, "--out", out)
+        assert f"latch {version}" in fencepost(
+            code, "audit", "chaos/load.yaml", "--suite-only", "--subject", wheel, "--out", out
+        )
         assert json.loads((out / "statement.json").read_text())["predicate"]["subjectTied"]
         assert f"{result}: {wheel.name}" in fencepost(0, "audit", "verify", out, cwd=tmp_path)
 

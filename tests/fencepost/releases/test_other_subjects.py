@@ -20,7 +20,7 @@ def test_an_audit_runs_the_image_that_it_names(tmp_path):
     (tmp_path / "s.yaml").write_text(
         f"library: redis-py\nimage: {json.dumps(previous)}\ntime_limit: 3s\n{team.WORKLOAD}"
     )
-    assert team.fencepost(tmp_path, "audit", "s.yaml", "--subject", image, "--out", "a")[0] == 0
+    assert team.fencepost(tmp_path, "audit", "s.yaml", "--suite-only", "--subject", image, "--out", "a")[0] == 0
     stated = statement(tmp_path / "a")
     assert engine().images.get(image).id == f"sha256:{stated['subject'][0]['digest']['sha256']}"
     assert (stated["predicate"]["result"], stated["predicate"]["subjectTied"]) == ("WARNED", True), "it has no faults"

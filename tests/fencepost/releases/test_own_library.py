@@ -124,7 +124,7 @@ def test_the_index_and_the_report_name_the_library(broken):
 def test_an_open_bug_in_a_folder_is_not_a_plain_pass(broken, tmp_path):
     expecting = SCENARIO.replace("checks: [mutual-exclusion]", "expect: {invalid: [mutual-exclusion]}")
     (broken / "chaos/open.yaml").write_text(expecting)
-    output = run(0, "audit", "chaos/open.yaml", "--subject", ".", "--out", tmp_path, cwd=broken)
+    output = run(0, "audit", "chaos/open.yaml", "--suite-only", "--subject", ".", "--out", tmp_path, cwd=broken)
     assert "WARNED: latch 1.1" in output
     assert "server kills" in " ".join(output.split()).partition("Not tested")[2]
     predicate = json.loads((tmp_path / "statement.json").read_text())["predicate"]
@@ -146,7 +146,7 @@ def test_an_audit_runs_the_server_program_that_it_names(broken, tmp_path):
     program.write_text(f'#!/bin/sh\necho "$@" >> {tmp_path}/calls\nexec {shutil.which("redis-server")} "$@"\n')
     program.chmod(0o755)
     assert "FAILED: redis-server" in run(
-        1, "audit", "chaos/load.yaml", "--subject", program, "--out", tmp_path / "a", cwd=broken
+        1, "audit", "chaos/load.yaml", "--suite-only", "--subject", program, "--out", tmp_path / "a", cwd=broken
     )
     assert "--port" in (tmp_path / "calls").read_text()
 
@@ -169,7 +169,7 @@ def test_an_audit_of_a_lock_test_verifies_and_the_next_one_replays_its_bug(broke
     # The filter leaves out basic faults.
     for version, code, result, fates in [("1.1", 1, "FAILED", set()), ("1.2", 0, "WARNED", {"fixed"})]:
         out, wheel = tmp_path / f"audit-{version}", wheel_of(tmp_path, version)
-        run(code, "audit", "chaos/test.yaml", "--subject", wheel, "--out", out, *baseline, cwd=broken)
+        run(code, "audit", "chaos/test.yaml", "--suite-only", "--subject", wheel, "--out", out, *baseline, cwd=broken)
         done = fencepost("audit", "verify", out, "--subject", wheel)
         assert (done.returncode, result in done.stdout) == (0, True), done.stdout
         earlier = json.loads((out / "statement.json").read_text())["predicate"]["earlierBugs"]

@@ -188,7 +188,7 @@ def test_an_audit_does_not_contain_its_signing_key(tmp_path):
     (tmp_path / "README").write_text("not needed")
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / "release"], check=True)
     options = ("--subject", "client.sh", "--out", "audits/1.0", "--sign", "release")
-    done = everyones_lock.fencepost("audit", "scenario.yaml", *options, cwd=tmp_path)
+    done = everyones_lock.fencepost("audit", "scenario.yaml", "--suite-only", *options, cwd=tmp_path)
     assert done.returncode == 1, done.stdout + done.stderr
     assert holding(b"PRIVATE KEY", tmp_path / "audits") == []
     verified = fencepost("audit", "verify", tmp_path / "audits/1.0")

@@ -107,7 +107,7 @@ def test_an_audit_without_a_grant_does_not_pass(project):
 
 
 def test_an_audit_and_its_verification_show_caveats(project):
-    fencepost("audit", "waived.yaml", "--subject", "locks.py", "--out", "audit", cwd=project)
+    fencepost("audit", "waived.yaml", "--suite-only", "--subject", "locks.py", "--out", "audit", cwd=project)
     assert SKIPPED in (project / "audit/audit.html").read_text()
     assert f"waived: {SKIPPED}" in unwrapped(fencepost("audit", "verify", project / "audit").stdout)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 
-from checker.bounds import LATE_S
+from checker.bounds import LATE_S, STUCK_S
 from fencepost.campaigns.locktest.cases import contention_cases, requirements
 from fencepost.campaigns.locktest.cases.baseline_cases import (
     KILLED,
@@ -28,10 +28,13 @@ from nemesis.step_signals import HEALED
 
 #: Records that several holders share are often given a lifetime of one to three leases.
 BUSY_LEASES = 4
+#: A lock may stay taken for `STUCK_S` after its lease, so only one of this length shows an error of one half.
+LONG_LEASE_S = 2 * STUCK_S
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
     yield from _leases(subject)
+    yield from _long_leases(subject)
     yield from _sharing(subject)
 
 
@@ -92,6 +95,26 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
         yield script.case(
             name, NO_FAULT, f"a lease of {lease_s:g} s expires while another client waits", event="fraction"
         )
+
+
+def _long_leases(subject: LockUnderTest) -> Iterator[Case]:
+    """Yield cases that measure a lease's length. The delays of a busy machine would blur the end of a short one."""
+    if subject.promises.lease != "ends" or subject.lease_s >= LONG_LEASE_S:
+        return
+    script = holding(subject, LONG_LEASE_S)
+    script.take_over()
+    script.give_back(OWN)
+    yield script.case("long-lease", NO_FAULT, f"a lease of {script.lease_s:g} s runs out")
+    if subject.can("renew"):
+        script = holding(subject, LONG_LEASE_S)
+        script.sleep(script.lease_s / 3)
+        script.use("renew", OWN, id="renewal")
+        script.require(requirements.succeeded("renewal", "the renewal"))
+        script.refill()
+        script.take_over()
+        script.give_back(OWN)
+        title = f"a lease of {script.lease_s:g} s is renewed, and runs out"
+        yield script.case("long-renewal", NO_FAULT, title)
 
 
 def _sharing(subject: LockUnderTest) -> Iterator[Case]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from checker.bounds import FAILURES_MIN, SETTLE_NS, STUCK_S
 from cluster import systems
+from cluster.faulty.power import Keeps
 from cluster.places.base import Capability
 from cluster.systems.base import node_counts
 from fencepost.campaigns.locktest.cases import requirements
@@ -14,12 +15,12 @@ from fencepost.campaigns.locktest.cases.case_scenario import OTHER_KEY, PAST_LEA
 from fencepost.campaigns.locktest.cases.client_fault_cases import JUMP_NS
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.scenario import Scenario, fault_plan
-from nemesis.kinds import CLOCK, KILL
+from nemesis.kinds import CLOCK, KILL, POWER_CUT
 from nemesis.step_signals import HEALED
 from workloads.spec import ANSWER
 
 ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clock jumps"
-CLOCK_CASE = "server-clock"
+CLOCK_CASE, POWER_CASE = "server-clock", "server-power"
 #: The grant has to outlast a restart or an election.
 LEASE_S = 12.0
 RECONNECT_S = 20.0
@@ -67,6 +68,18 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
         # A single server may measure a fixed lease on its wall clock, but must say so if that ends a live holder's.
         promised = subject.promises.clock == "monotonic" or (subject.promises.clock is None and subject.kept_alive)
         yield script.case(CLOCK_CASE, CLOCK_JUMP, title, nodes=base.nodes, unpromised=not promised)
+
+
+def power_cut(subject: LockUnderTest) -> Case:
+    """Return the case that shows whether a single server syncs its grants. A kill leaves its unsynced writes intact."""
+    script = holding(subject, LEASE_S)
+    script.release(OWN)
+    script.hold("second", VICTIM, "the holder")
+    script.fault("power", POWER_CUT, "all", for_s=0.5, options={"keeps": Keeps.SETUP.value})
+    script.join("power" + HEALED)
+    _compete(script, "second")
+    # It is optional because the server's data may not be on the faulty disk.
+    return script.case(POWER_CASE, RESTART, "the server loses power while the lock is held", nodes=1, optional=True)
 
 
 def _old_client_first(subject: LockUnderTest, *, at_length: bool = False) -> Case:

@@ -149,7 +149,8 @@ class Plan:
         return False
 
     def planned(self) -> list[Planned]:
-        wanted = faults.SHORT if self._short else (*faults.FAULTS, *(faults.pairs() if self.subject.thorough else ()))
+        is_brief = self._short and not self.subject.spec.promises  # each promise needs its own fault
+        wanted = faults.SHORT if is_brief else (*faults.FAULTS, *(faults.pairs() if self.subject.thorough else ()))
         wanted += (*self._answered(), *other_services.faults(self.base, thorough=self.subject.thorough))
         targets = (self.roles or self.nodes)[: 1 if self._short else None]
         return [

@@ -54,6 +54,10 @@ def summarize(
     blind = [] if subject.spec.search else gaps.blind_rows(log)
     problems = list(ended) or [Gap(Kind.TOO_LITTLE, gap) for gap in gaps.gaps(subject, log, omissions, cases, missing)]
     notes = list(gaps.notes(subject, log, omissions))
+    if subject.spec.promises and not ended and omissions.unusable is None:
+        # The user did not ask for these cases. Their audit names each promise that had no chance.
+        notes += (gap.reason for gap in problems)
+        problems = []
     result = LockTestResult(
         library=subject.adapter.name,
         server=server,
@@ -75,6 +79,7 @@ def summarize(
         unusable=omissions.unusable is not None,
         explored=log.forgotten,
         only=subject.spec.only,
+        is_added=bool(subject.spec.promises),
         chances=log.chances,
         limits=_known_limits(subject, log),
         left_out_reasons={skipped.case.row: skipped.reason for skipped in reversed(omissions.not_run)},

@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from checker.claims.catalog import EXCLUSION
+from checker.promise_list import Promise, survivals_of
 from checker.severity import is_safety
 from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.campaigns.locktest.cases import (
@@ -34,6 +35,7 @@ from fencepost.campaigns.locktest.cases import (
 from fencepost.campaigns.locktest.cases.baseline_cases import ACQUIRE, REFUSED, WAIT, Situation, situations_of
 from fencepost.campaigns.locktest.cases.case_scenario import Case, Cause, Symptom
 from fencepost.campaigns.locktest.cases.requirements import Late, objects_reusable
+from fencepost.campaigns.locktest.clusters import disk_faults
 from fencepost.campaigns.locktest.judging import confirmation, root_causes
 from fencepost.campaigns.locktest.judging.run_log import Run
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest
@@ -53,7 +55,9 @@ class RequestPlan:
         self.jobs: dict[str, Job] = {}
         #: Whether the first traces have shown that the lock works without faults.
         self.works = False
-        self._situations = {one.name: one for one in situations_of(subject)}
+        self._situations = {
+            one.name: one for one in situations_of(subject) if subject.allows(one.traced(subject).scenario)
+        }
         self._unplanned = list(self._situations.values())
         self._combined: list[list[Situation]] = []
         #: The latest run of each case that `advance` has yet to see, and of each trace that it has seen.
@@ -73,7 +77,7 @@ class RequestPlan:
         for case in node_cases.each_node(subject):
             self._add(case, Value.URGENT)
 
-    async def run(self, job: Job) -> Done:
+    async def run(self, job: Job) -> Done | None:
         case = job.case
         traced = job.confirms is not None
         self._unstarted.discard(job.name)
@@ -83,7 +87,11 @@ class RequestPlan:
             ended = asyncio.Event()
             if job.name == neighbour_cases.BESIDE_OTHERS and not traced:
                 (await stack.enter_async_context(asyncio.TaskGroup())).create_task(self._disturb(ended))
-            run = self._state.log.add(await self._executor.run(case), confirms=job.confirms)
+            attempt = await self._executor.run(case)
+            if job.name == server_cases.POWER_CASE and attempt.error and not attempt.evidence.history.operations:
+                self._skip_power_cut(case, attempt.error)
+                return None
+            run = self._state.log.add(attempt, confirms=job.confirms)
             ended.set()
         alone = [[(cause, replace(case, alone=True))] * (RUNS_MAX - 1) for cause in run.causes]
         if len(alone) == 1 and not case.waiver.claims and (case.has_timetable or not alone[0][0][0].proves_itself):
@@ -97,6 +105,11 @@ class RequestPlan:
                 tries.insert(1, tries[-1])
         # A repeat of a violation differs from its confirming runs only in the forks.
         return Done(job, run, replace(case, alone=True) if run.causes else self._repeat(job, run), alone)
+
+    def _skip_power_cut(self, case: Case, error: str) -> None:
+        del self.jobs[case.name]
+        self._unfinished.discard(case.name)
+        self._state.skip(case, f"the server did not start on the faulty disk: {error.splitlines()[0]}", blocks=False)
 
     def _repeat(self, job: Job, run: Run) -> Case:
         """Return the case with which to repeat a run without a violation. A lease can end before a slow step."""
@@ -175,6 +188,21 @@ class RequestPlan:
         listed = [*standard_cases.cases(subject), *named_cases.cases(subject)]
         traces = [self.jobs[name].case for name in self._situations]
         self._add_all([*listed, *server_cases.cases(subject), *node_cases.moved(subject, [*traces, *listed])])
+        self._plan_power_cut()
+
+    def _plan_power_cut(self) -> None:
+        """Plan that of a single server. A shipped one has been tested before, so only an audit needs it."""
+        subject = self._subject
+        base = subject.base
+        if server_cases.is_clustered(base) or not (base.is_deployed or subject.spec.promises):
+            return
+        promised = survivals_of(subject.promises, nodes=int(subject.networked), has_leader=False)
+        if Promise.POWER not in promised or not subject.spec.selects(server_cases.POWER_CASE):
+            return
+        if reason := disk_faults.unsupported(base):
+            self._state.omissions.not_tested(disk_faults.POWER_FAILURE, reason)
+        else:
+            self._add_all([server_cases.power_cut(subject)])
 
     def _explore(self, unsettled: Collection[str]) -> None:
         explorer = self._explorer
@@ -265,6 +293,8 @@ class RequestPlan:
     def _add_all(self, cases: Iterable[Case], value: Value = Value.USUAL) -> None:
         spec = self._subject.spec
         for case in cases:
+            if not self._subject.allows(case.scenario):
+                continue
             names = {one.name for one in (case, *case.then)} - spec.done
             if case.name in self.jobs or not any(
                 spec.selects(one) or self._explorer.leads_to_added(one) for one in names

@@ -201,6 +201,9 @@ class Scheduler:
 
     def _due(self, waiting: Sequence[Job]) -> Sequence[Job]:
         """Return the jobs that need not wait for a required fault. Request cases wait for its end."""
+        if self._subject.spec.promises:
+            # An audit's test has no time limit and ends at its first bug, so the cheap cases come first.
+            return [job for job in waiting if not job.on_cluster and job.value < Value.QUIET] or waiting
         elsewhere = self._load.dask is not None and self._can_overlap()
         can_go_first = self._can_overlap() or self._server.can_stop
         if elsewhere or not can_go_first:

@@ -81,7 +81,7 @@ def replayed(row, runs, command, engine, source, folder):
     (source / "lock.yaml").write_text(json.dumps({"library": lock.adapter, "seed": 1, "test": test}))
     arguments = {
         "suite": ("suite", "lock.yaml", "--store", folder / "out"),
-        "audit": ("audit", "run", "lock.yaml", "--subject", ".", "--out", folder / "out"),
+        "audit": ("audit", "run", "lock.yaml", "--subject", ".", "--out", folder / "out", "--suite-only"),
     }.get(command, (command, lock.adapter, *options, "--store", folder / "out"))
     # The trials of a new finding's replay have no recording, and would start real nodes.
     with table.replaying(runs) as histories, mock.patch.object(FindingReplays, "finish"):

@@ -42,7 +42,9 @@ def test_three_etcd_nodes_with_mutual_tls_meet_every_fault(tmp_path):
 def test_an_audit_is_tied_to_the_image(tmp_path):
     image = team.etcd_project(tmp_path)
     (tmp_path / "suite.yaml").write_text("suite: release\nscenarios: [s.yaml]")
-    code, output = team.fencepost(tmp_path, "audit", "run", "suite.yaml", "--subject", image, "--out", "audit")
+    code, output = team.fencepost(
+        tmp_path, "audit", "run", "suite.yaml", "--suite-only", "--subject", image, "--out", "audit"
+    )
     assert code == 0
     assert "no run used" not in output
     digest = compose_engine().images.get(image).id.removeprefix("sha256:")
