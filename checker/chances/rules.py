@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from checker.bounds import STUCK_S
 from checker.chances.key_calls import END, KeyCalls
 from checker.chances.second_holders import WAITED_NS_MIN, SecondHolders
-from checker.error_reasons import Reason
+from checker.error_reasons import DIED, ENDED, KILLED
 from checker.faults.causes import latest_expiry_ns
 from checker.faults.exemptions import Exemptions
 from checker.faults.fault_scope import nanoseconds
@@ -68,7 +68,7 @@ class KeyRules:
     def expiry(self, grant: Operation) -> Operation | None:
         successor = self._successor(grant)
         # A holder's death is recorded as a release, although none was sent.
-        releases = [call for call in self._calls(grant, "release") if call.reason is not Reason.ENDED]
+        releases = [call for call in self._calls(grant, "release") if call.error not in (DIED, ENDED, KILLED)]
         if successor is None or any(call.index < successor.end for call in releases):
             return None
         if self._promises.lease != "ends":

@@ -84,13 +84,20 @@ AREAS = {
         "fencepost/results/evidence.py": ALL,
     },
     "audits": {
+        "checker/chances/minorities.py": ALL,
+        "checker/chances/promise_counts.py": ALL,
+        "checker/chances/rules.py": ALL,
+        "checker/promise_list.py": ALL,
+        "fencepost/gates/audit/additions.py": ALL,
         "fencepost/gates/audit/assessment.py": all_but("summary _outcome"),
         "fencepost/gates/audit/bug_replays.py": only("_fate _replay applied_to _followed"),
         "fencepost/gates/audit/changed_rules.py": all_but("as_released"),
         "fencepost/gates/audit/checksums.py": ALL,
         "fencepost/gates/audit/fault_table.py": only(
+            "__init__ _add is_added "
             "basic missing _not_run unchallenged _add_test _add_search _add_run _must_survive_restart _had_a_chance"
         ),
+        "fencepost/gates/audit/promise_table.py": ALL,
         "fencepost/gates/audit/signing.py": only("signer _ssh_keygen"),
         "fencepost/gates/audit/subject_check.py": ALL,
         "fencepost/gates/audit/verification.py": all_but("_add_result _legacy_result _derive_legacy"),

@@ -2,7 +2,7 @@
 
 1. A promise has passed if it had a chance in a history that is part of the audit, and in none that failed.
 2. It has failed if its own check did, or a case that exists to test it.
-3. A history with another violation may have broken any promise that it exercised, so those are undecided.
+3. A history with another violation, or without a verdict, may have broken any promise that it exercised.
 """
 
 from __future__ import annotations
@@ -17,12 +17,13 @@ from typing import Any
 from checker import CATALOG
 from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, FaultCounts, of_promises, total
 from checker.promise_list import Promise
+from checker.verdict import EXIT_UNKNOWN
 from cluster.plurals import counted
 from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.fault_rows import by_row
 from fencepost.results.lock_test import LockTestResult, State, read_test
-from fencepost.results.stored_results import read_results
+from fencepost.results.stored_results import read_ending, read_results
 from fencepost.scenario import promise_cases
 
 _OF_GUARANTEE = {ONE_HOLDER: Promise.EXCLUSION, TOKENS: Promise.TOKENS, LOST_LOCK: Promise.LOSS_NOTICED}
@@ -43,6 +44,7 @@ class Source:
     name: str
     folder: Path
     violated: tuple[str, ...]
+    is_clean: bool
     is_case: bool = False
 
     def breaks(self, promise: Promise) -> bool:
@@ -77,14 +79,18 @@ class LockPromises:
             return
         results = read_results(run)
         self.chances = total([self.chances, results.chances])
-        self._add_history(Source(run.path.parent.name, run.path, results.violated), results.chances)
+        # A scenario may break an assumption on purpose, and then passes with an undecided check.
+        has_verdict = results.exit_code != EXIT_UNKNOWN or bool(read_ending(run).get("expected"))
+        source = Source(run.path.parent.name, run.path, results.violated, has_verdict and not results.violated)
+        self._add_history(source, results.chances)
 
     def _add_test(self, run: RunFolder, test: LockTestResult) -> None:
         self.chances = total([self.chances, test.chances])
         for case in test.cases:
             if case.folder is not None:
                 folder = run.path / case.folder
-                source = Source(case.name, folder, tuple(case.claims_in(State.BROKEN)), is_case=True)
+                is_clean = case.state not in (State.BROKEN, State.UNKNOWN)
+                source = Source(case.name, folder, tuple(case.claims_in(State.BROKEN)), is_clean, is_case=True)
                 self._add_history(source, read_results(RunFolder(folder)).chances)
 
     def _add_history(self, source: Source, chances: Chances) -> None:
@@ -111,9 +117,9 @@ class LockPromises:
             if source.breaks(promise):
                 evidence = f"{vocabulary.checks(source.violated)} failed in"
                 return PromiseRow(promise, Standing.FAILED, chances, evidence, source)
-        for source in self._failed:
-            if source in sources:
-                return PromiseRow(promise, Standing.UNDECIDED, chances, "a check failed in", source)
+        for source in sources:
+            if not source.is_clean:
+                return PromiseRow(promise, Standing.UNDECIDED, chances, "a check did not pass in", source)
         if chances:
             best = max(sources, key=lambda source: (promise_cases.covers([promise], source.name), sources[source]))
             evidence = counted(chances, "chance") + (" in" if len(sources) == 1 else ", as in")

@@ -172,7 +172,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         (DETAIL, f"an independent verifier checked the proofs of {counted(found.certified, 'verdict')}"),
     ]
     if stated.runs is None:
-        derived = {"result": _derive_legacy(store, stated, runs, entries, found)}
+        derived: dict[str, Any] = {"result": _derive_legacy(store, stated, runs, entries, found)}
     else:
         _check_earlier_bugs(stated, entries, found)
         audited = _listed_runs(stated, subject, entries, found)
@@ -188,7 +188,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         of_tests = tuple(f"{run.entry.name}: " for run in audited)
         in_no_run = [one for one in stated.untested if not one.startswith(of_tests)]
         assessment = Assessment(audited, table, stated.less_than_baseline, stated.earlier_bugs, in_no_run)
-        derived = assessment.predicate()
+        derived = {"promises": None, **assessment.predicate()}  # earlier releases listed none
         _add_result(assessment, stated, subject, found)
     predicate = document(folder / audit_folder.STATEMENT)["predicate"]
     found.problems += [

@@ -95,6 +95,18 @@ class Copy:
         file.write_text(file.read_text().replace('"invalid"', '"unknown"'))
         (self.run("bad") / checksums.PROOF).unlink()
         self.listed["bad"]["status"] = "unknown"
+        self.uncount_promises()
+        del self.predicate["promises"]
+
+    def uncount_promises(self):
+        for name in self.listed:
+            with edited(self.run(name) / "results.json") as results:
+                for counts in results["chances"].values():
+                    del counts["promises"]
+
+    def state_a_tested_promise(self):
+        with edited(self.run("good") / "results.json") as results:
+            results["chances"]["no fault"]["promises"]["expiry"] = 1
 
     def verify(self, **options):
         self.predicate["configuration"][0]["digest"]["sha256"] = checksums.write_sums(self.folder)
@@ -140,6 +152,9 @@ FORGED = {
     "history": (lambda audit: shutil.copy(audit.run("bad") / "history.jsonl", audit.run("good")), "cannot be verified"),
     "checks": (Copy.drop_the_violated_check, "certificate"),
     "chances": (lambda audit: audit.state_chances(like="no fault"), "chances"),
+    "row of a promise": (lambda audit: audit.predicate["promises"][-1].update(result="passed"), "its promises"),
+    "promises that no run lists": (Copy.uncount_promises, "its promises"),
+    "chances of a promise": (Copy.state_a_tested_promise, "tested expiry"),
     "violation as a doubt": (Copy.call_the_violation_a_doubt, "says unknown"),
     "fixed without a replay": (replayed("fixed"), "says fixed"),
     "fixed with a lost replay": (lambda audit: audit.add_earlier_bug("fixed", audit.folder / "runs/a/b"), "says fixed"),

@@ -88,10 +88,18 @@ def test_a_failed_history_passes_none_of_the_promises_that_it_exercised(tmp_path
     assert standings(good, bad) == {"exclusion": "failed", "renewal": "undecided", "tokens": "passed"}
 
 
+@pytest.mark.parametrize(("expected", "standing"), [(False, "undecided"), (True, "passed")])
+def test_an_undecided_history_passes_no_promise_unless_its_scenario_excuses_that(tmp_path, expected, standing):
+    run = stored(tmp_path / "a", {"renewal": 1})
+    results = json.loads(run.results.read_text().replace('"valid"', '"unknown"'))
+    run.results.write_text(json.dumps({**results, "run": {"expected": expected}}))
+    assert standings(run) == {"renewal": standing}
+
+
 def test_a_failed_case_fails_the_promise_that_it_tests(tmp_path):
-    counts = {"renewal": 0, "expiry": 0}
+    counts = {"renewal": 0, "expiry": 0, "release": 1}
     test = stored_test(tmp_path / "t", [("renewals", counts, "available")], counts)
-    assert standings(test) == {"renewal": "failed", "expiry": "not tested"}
+    assert standings(test) == {"renewal": "failed", "expiry": "not tested", "release": "undecided"}
 
 
 @pytest.mark.parametrize(
