@@ -146,6 +146,7 @@ def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: 
         abandons=options.outlive,
         fails_over=options.fails_over,
         writes=options.writes,
+        round_trips=options.round_trips,
         recovery_ns=nanoseconds(options.recovery_s_max),
     )
 

@@ -83,6 +83,7 @@ class LoggedFault(msgspec.Struct):
     healed_at: int | None = None
     cuts: tuple[tuple[str, str], ...] = ()
     inapplicable: bool = False
+    injected_ns: int | None = None
 
 
 class Ready(msgspec.Struct, frozen=True):
@@ -266,7 +267,7 @@ class TimelineBuilder:
         fault.cuts = _cuts(value.get("detail")) or fault.cuts
         if action == "injected":
             fault.injected, fault.skipped, fault.evidence = True, False, str(value.get("evidence") or "")
-            fault.injected_at = event.index
+            fault.injected_at, fault.injected_ns = event.index, event.time
         elif action == "skipped" and not fault.injected:
             fault.skipped, fault.evidence, fault.end_ns = True, str(value.get("reason") or ""), event.time
             fault.inapplicable = value.get("inapplicable") is True

@@ -214,26 +214,26 @@ def _free(
     served = sorted(span.by.completion.time for span in held if span.by.outcome == "ok" and span.by.completion)
     asked_since: dict[int, int] = {}
     reported: set[int] = set()
-    for one, begin in calls:
-        assert one.completion is not None
-        end = _asked_until(one) if _unanswered(one) else one.completion.time
-        place = bisect_right(starts, end) - 1
-        if place < 0 or place in reported:
-            continue
-        start, over, last = gaps[place]
-        since, until = max(begin, start), min(_asked_until(one), over)
-        if until < since:
-            continue
-        first = asked_since.setdefault(place, since)
-        if bisect_right(served, since) > bisect_right(served, first):
-            first = asked_since[place] = since
-        # A definite refusal, not a late answer, while no other client asked.
-        denied = one.error == "held" and one.index in isolated and begin == one.invoke.time
-        alone = denied and start <= begin - ISOLATED_NS and over >= end + ISOLATED_NS
-        alone = alone and not time.stalled_ns(one, begin - ISOLATED_NS, end)
-        if alone or time.running_ns(one, first, until) > (LONG_NS if one.outcome == "ok" else FREE_NS):
-            reported.add(place)
-            yield one, min(first, since), last
+    for call, begin in calls:
+        end = _asked_until(call) if _unanswered(call) else call.last_time
+        bound_ns = LONG_NS if call.outcome == "ok" else FREE_NS
+        last_gap = bisect_right(starts, end) - 1
+        for place in range(max(0, bisect_right(starts, begin) - 1), last_gap + 1):
+            start, over, holder = gaps[place]
+            since, until = max(begin, start), min(_asked_until(call), over)
+            if place in reported or until < since:
+                continue
+            first = asked_since.setdefault(place, since)
+            if bisect_right(served, since) > bisect_right(served, first):
+                first = asked_since[place] = since
+            # A definite refusal, not a late answer, while no other client asked.
+            denied = call.error == "held" and call.index in isolated and begin == call.invoke.time
+            alone = denied and start <= begin - ISOLATED_NS and over >= end + ISOLATED_NS
+            alone = alone and not time.stalled_ns(call, begin - ISOLATED_NS, end)
+            if alone or time.running_ns(call, first, until) > bound_ns:
+                reported.add(place)
+                yield call, min(first, since), holder
+                break
 
 
 def _waited_in_vain(

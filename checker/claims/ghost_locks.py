@@ -13,6 +13,8 @@ Two kinds of unknown acquire are not possible holders:
   unacknowledged grants. Only the client's node knows of them, so the promise lapses if that node went down before it
   had `QUIET_NS` without faults.
 
+The faults of other clients count for neither: they make no node forget anything.
+
 The claim is `unknown` if the history has no final phase, or if that phase skipped a key or got no answer for it.
 """
 
@@ -20,18 +22,20 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import cache
 from typing import NamedTuple
 
 from checker.claims.possible_holds import spans_of_key
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.affected_clients import affected_by
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.traits import traits
 from checker.history import NEMESIS, History, Operation
 from checker.lock.grant_intervals import calls_by_grant
 from checker.timeline import Timeline
-from checker.verdict import ClaimResult, Finding, Verdict
+from checker.verdict import ClaimResult, Fault, Finding, Verdict
 
 CLAIM = "ghosts"
 #: The `step` of a keeper's acquires. A keeper uses each key once, with a lease that the final phase does not outlast.
@@ -60,13 +64,25 @@ class _Disruption(NamedTuple):
     down: tuple[str, ...] = ()
 
 
+class _Troubles(NamedTuple):
+    """What one client has met. `calm` is the history position after its last fault and the last leader change."""
+
+    calm: float
+    disruptions: Sequence[_Disruption]
+
+
 def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> ClaimResult:
     timeline = time.exemptions.timeline
     start = _final_phase(history)
     if start is None:
         return _unknown("the history has no final phase, in which every key is acquired once more", "no-phase")
     findings: list[Finding] = []
-    calm, disruptions = _stable_from(timeline), _disruptions(history, timeline)
+
+    @cache
+    def troubles_of(client: int) -> _Troubles:
+        faults = [fault for fault in (*timeline.faults, *timeline.attempts) if _reaches(fault, client, timeline)]
+        return _Troubles(_stable_from(faults, timeline), _disruptions(faults, history, timeline))
+
     keys = not_had = 0
     exempted: Counter[str] = Counter()
     untried: list[str] = []
@@ -81,7 +97,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
         had = any(operation.outcome == "ok" for operation in acquires)
         if had:
             continue
-        if _may_be_held(operations, acquires[-1], calm, disruptions):
+        if _may_be_held(operations, acquires[-1], lambda call: troubles_of(timeline.client(call.process))):
             exempted["key still held at the end"] += 1
         elif _is_kept(operations, acquires[-1], time):
             exempted[KEPT] += 1
@@ -113,19 +129,24 @@ def _final_phase(history: History) -> int | None:
     return None
 
 
-def _stable_from(timeline: Timeline) -> float:
+def _reaches(fault: Fault, client: int, timeline: Timeline) -> bool:
+    clients = affected_by(fault)
+    return clients is None or not timeline.clients or client in clients
+
+
+def _stable_from(faults: Sequence[Fault], timeline: Timeline) -> float:
     """Return the history position after the last fault and the last leader change."""
-    ends = [math.inf if fault.end is None else fault.end for fault in (*timeline.faults, *timeline.attempts)]
+    ends = [math.inf if fault.end is None else fault.end for fault in faults]
     return max([*ends, *(after.index for _, after in timeline.leader_changes())], default=0)
 
 
-def _disruptions(history: History, timeline: Timeline) -> list[_Disruption]:
+def _disruptions(faults: Sequence[Fault], history: History, timeline: Timeline) -> list[_Disruption]:
     """Return the run's faults, leader changes and periods in which only some nodes served, sorted by start."""
     events = history.events
     disruptions = [
         _Disruption(events[after.index].time, events[after.index].time) for _, after in timeline.leader_changes()
     ]
-    for fault in (*timeline.faults, *timeline.attempts):
+    for fault in faults:
         end = math.inf if fault.end is None else events[fault.end].time
         # A node loses its knowledge of its clients with its process.
         down = fault.targets if traits(fault.kind).may_end_process else ()
@@ -152,12 +173,9 @@ def _forgotten(operation: Operation, disruptions: Sequence[_Disruption]) -> bool
 
 
 def _may_be_held(
-    operations: Sequence[Operation], last: Operation, calm: float, disruptions: Sequence[_Disruption]
+    operations: Sequence[Operation], last: Operation, troubles_of: Callable[[Operation], _Troubles]
 ) -> bool:
-    """Return whether a client may still hold the key, under an unexpired lease, when the acquire `last` completes.
-
-    `calm` is the history position after the last fault and the last leader change.
-    """
+    """Return whether a client may still hold the key, under an unexpired lease, when the acquire `last` completes."""
     if last.completion is None:
         return False
     returned = {
@@ -171,9 +189,10 @@ def _may_be_held(
         # On a busy machine, the grant can arrive before the client has got round to disconnecting.
         token = ((operation.completion and operation.completion.value) or {}).get("token")
         hung_up = operation.value.get("abandon_ms") == 0 and operation.outcome == "info" and token is None
-        if (hung_up and operation.index >= calm) or (
-            _received_no_token(operation) and not _forgotten(operation, disruptions)
-        ):
+        calm, disruptions = troubles_of(operation)
+        if hung_up and operation.index >= calm:
+            continue
+        if _received_no_token(operation) and not _forgotten(operation, disruptions):
             continue
         if operation.token is not None and operation.token in returned:
             continue

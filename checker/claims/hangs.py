@@ -11,7 +11,6 @@ from checker.bounds import BACKOFF_NS_MAX, SETTLE_NS
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.open_calls import lingering_cuts
 from checker.history import Operation
-from checker.timeline import NANOSECONDS
 
 #: The `kind` of a finding about such a call.
 HUNG = "hung"
@@ -26,14 +25,15 @@ def is_unexplained(call: Operation, free_since_ns: int, time: DisturbedTime, rec
 
 
 def _recovered_ns(call: Operation, time: DisturbedTime, recovery_ns: int) -> int:
-    """Return from when on no fault excuses a call. That of another client counts too, since it can block the server."""
-    faults = time.exemptions.timeline.with_attempts().during(0, call.last_time)
-    if not faults:
+    """Return from when on (ns) no fault exempts a call."""
+    ends = []
+    for fault in time.exemptions.impacts.by_id.values():
+        until = time.exemptions.clients.affects_until(fault, call)
+        if until is not None and fault.start <= call.last_time:
+            ends.append(min(until, fault.end))
+    if not ends:
         return 0
-    ends_s = [fault.end_s for fault in faults if fault.end_s is not None]
-    if len(ends_s) < len(faults):
-        return call.last_time
-    healed_ns = round(max(ends_s) * NANOSECONDS)
+    healed_ns = max(ends)
     later = (one for one in time.operations if one.invoke.time >= healed_ns and one.node == call.node)
     due_ns = max([healed_ns, *(cut.delivered for cut in lingering_cuts(call, time.exemptions))]) + recovery_ns
     served_ns = min((one.last_time for one in later if one.outcome == "ok"), default=due_ns)

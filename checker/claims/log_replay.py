@@ -7,7 +7,7 @@ Timing. An entry had been applied by the earliest time that any node recorded fo
 applied: not before its client asked, nor before the key became free. The key cannot be free until the previous holder
 began its release or its lease ran out. These bounds give the lease's earliest `start`. An expiry applied before `start
 + lease * (1 - e)` is early, where e is the declared clock error. An expiry is late if it was applied more than
-`late_s_max` after the lease, but not while a fault was active, because ending a lease needs a leader and a majority.
+`late_s_max` after the lease, but not during a server fault, because ending a lease needs a leader and a majority.
 Timing is not judged if a fault broke the clock assumption, unless clocks can only have run slow: then no lease can have
 ended early before they were corrected.
 """
@@ -19,6 +19,7 @@ from dataclasses import dataclass
 
 from checker.committed_log import EXPIRED, EXPIRED_NOTHING, NOT_FOUND, REJECTED, RELEASED, Applied, CommittedLog
 from checker.events import Event
+from checker.faults.affected_clients import affected_by
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
 
@@ -127,7 +128,8 @@ class Replay:
                     and not any(_can_shorten_leases(fault, known / NANOSECONDS) for fault in faults)
                 ):
                     free_ns += int(holder.lease_ms * MS * (1 - self._clock_error))
-                    yield from self._time(entry, holder, free_ns, granted, known, calm=not faults)
+                    calm = all(affected_by(fault) is not None for fault in faults)
+                    yield from self._time(entry, holder, free_ns, granted, known, calm=calm)
         self._set(entry, None, free_ns)
 
     def _time(

@@ -19,6 +19,7 @@
   the service needs a moment to take back a grant that nobody is waiting for.
 - A witness's call that failed, or its last refusal, may have left an entry. Its process is then ended, so the entry
   lasts for one lifetime.
+- A client holds nothing while it has been silent for longer than a lifetime (`checker.faults.silent_holders`).
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from checker.faults import open_calls
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import CLOCKS, FOREVER
-from checker.intervals import IntervalIndex
+from checker.intervals import Interval, IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_stray
 from checker.operations import LOST, Operation, confirms_hold, refused, wait_end
 from checker.timeline import NANOSECONDS
@@ -81,29 +82,55 @@ def _of_witnesses(operations: Sequence[Operation], exemptions: Exemptions) -> It
 
 def _spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
     grace_ns = GRACE_NS if late_s_max is None else round(late_s_max * NANOSECONDS)
-    promises, used = exemptions.promises, calls_by_grant(operations)
-    latest = 0
-    for one in operations:
-        if one.f != "acquire":
+    used = calls_by_grant(operations)
+    taken_until = 0
+    for acquire in operations:
+        if acquire.f != "acquire":
             continue
-        if one.outcome == "fail" or refused(one):
-            yield from _interrupted(one, exemptions)
-            yield from _held_up(one, exemptions)
-            yield from _delivered_late(one, exemptions, grace_ns)
-            continue
-        if one.outcome == "ok":
-            *lapsed, span = _periods(one, used[one.index], exemptions, grace_ns)
-            yield from lapsed
-        elif one.completion is None:
-            span = Span(one.invoke.time, FOREVER, one, kept=True)
+        if acquire.outcome == "fail" or refused(acquire):
+            spans = [*_interrupted(acquire, exemptions), *_held_up(acquire, exemptions)]
+            spans += _delivered_late(acquire, exemptions, grace_ns)
         else:
-            endless = promises.lease == "never" or (promises.lease == "session" and one.reason is Reason.CANCELLED)
-            endless |= exemptions.ends_with_process and one.reason is Reason.RAISED
-            life = 0 if endless else latest_expiry_ns(promises, one.lease_ns)
-            turn = max(one.completion.time, min(latest, wait_end(one)) if life else 0)
-            span = Span(one.invoke.time, exemptions.expires_by(one, turn, life + grace_ns), one)
-        latest = max(latest, span.end)
-        yield span
+            if acquire.outcome == "ok":
+                spans = list(_periods(acquire, used[acquire.index], exemptions, grace_ns))
+            else:
+                spans = [_of_unknown_outcome(acquire, taken_until, exemptions, grace_ns)]
+            taken_until = max(taken_until, spans[-1].end)
+        calls = [acquire, *used.get(acquire.index, ())]
+        for span in spans:
+            yield from _without(span, exemptions.silent.expired(calls, span.end, grace_ns))
+
+
+def _without(span: Span, periods: Iterable[Interval]) -> Iterator[Span]:
+    """Yield the parts of the span that lie outside the periods."""
+    for start, end in sorted(periods):
+        if span.start < start:
+            yield span._replace(end=min(start, span.end))
+        if span.end <= end:
+            return
+        span = span._replace(start=max(span.start, end))
+    yield span
+
+
+def _of_unknown_outcome(acquire: Operation, taken_until: int, exemptions: Exemptions, grace_ns: int) -> Span:
+    """Return the span of an acquire that may have been granted. Earlier ones may hold the key until `taken_until`."""
+    if acquire.completion is None:
+        return Span(acquire.invoke.time, FOREVER, acquire, kept=True)
+    if _must_leave_nothing(acquire, exemptions):
+        granted_by, life_ns = acquire.last_time, 0
+    else:
+        granted_by = max(acquire.last_time, min(taken_until, wait_end(acquire)))
+        life_ns = latest_expiry_ns(exemptions.promises, acquire.lease_ns)
+    return Span(acquire.invoke.time, exemptions.expires_by(acquire, granted_by, life_ns + grace_ns), acquire)
+
+
+def _must_leave_nothing(acquire: Operation, exemptions: Exemptions) -> bool:
+    """Return whether nothing would ever end a grant that this acquire had left behind."""
+    if exemptions.promises.lease == "never":
+        return True
+    if acquire.reason is Reason.CANCELLED:
+        return exemptions.promises.lease == "session"
+    return exemptions.ends_with_process and acquire.reason is Reason.RAISED
 
 
 def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
@@ -133,7 +160,10 @@ def _delivered_late(acquire: Operation, exemptions: Exemptions, grace_ns: int) -
         return
     start, end = acquire.invoke.time, acquire.last_time
     faults = exemptions.impacts.affecting(acquire, end, end)
-    if delivered := [one.delivered for one in faults if one.kind not in CLOCKS]:
+    holding = (
+        fault for fault in faults if fault.kind not in CLOCKS and not exemptions.tolerated.spares(acquire, fault)
+    )
+    if delivered := [fault.delivered for fault in holding]:
         yield Span(start, min(FOREVER, max(delivered) + SETTLE_NS + grace_ns), acquire)
 
 

@@ -8,7 +8,8 @@ unanswered request and the requests continued to the end of that period. The bou
 
 Only kills, stops, pauses and partitions leave the cluster in a known state. Periods with any other node or link fault
 are not judged, but a shifted wall clock matters only to a lock that follows it. Requests of clients that are cut off or
-paused, or that disconnect by themselves, do not count.
+paused, or that disconnect by themselves, do not count. A client fault exempts the other clients only if it can block
+the server (`checker.faults.involved_clients`).
 
 Under `quorum: shrinks`, only a majority of the last group serves, and a history does not show that group. But a node
 that has granted a lock since its last fault belongs to it. So during a fault, only such nodes count towards a majority.
@@ -24,6 +25,7 @@ from typing import NamedTuple
 
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.affected_clients import affected_by
 from checker.faults.clock_shifts import declared_shifts
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import Exemptions
@@ -86,7 +88,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
     invoked = [one.invoke.time for one in asked]
     answers = sorted(one.last_time for one in asked if _answered(one))
     judged_ns = judged = regrouping = 0
-    for span in _spans(history, _without_harmless_shifts(time.exemptions)):
+    for span in _spans(history, _without_harmless_faults(time.exemptions)):
         judged_ns += span.end_ns - span.start_ns
         judged += bisect_left(invoked, span.end_ns) - bisect_left(invoked, span.start_ns)
         for start_ns, end_ns in _silences(answers, span):
@@ -94,6 +96,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
                 continue
             begun = asked[bisect_left(invoked, start_ns) : bisect_right(invoked, end_ns)]
             unanswered = [one for one in begun if _unanswered(one, start_ns, end_ns)]
+            unanswered = [call for call in unanswered if not _met_client_fault(call, time.exemptions)]
             silent = {one.node for one in unanswered if one.node}
             # A client of independent servers asks them all.
             asks_all = time.exemptions.tolerated.independent and "minority" in time.exemptions.promises.survives
@@ -127,12 +130,24 @@ def _has_rejoined(node: str, by_ns: int, asked: Sequence[Operation], time: Distu
     return any((one.node, one.f, one.outcome) == (node, "acquire", "ok") and one.last_time <= by_ns for one in calls)
 
 
-def _without_harmless_shifts(exemptions: Exemptions) -> Timeline:
-    """Return the timeline without the shifts of wall clocks, unless the lock is declared to follow those."""
-    timeline = exemptions.timeline
-    if any(declared_shifts(timeline, exemptions.promises)):
-        return timeline
-    faults = (fault for fault in timeline.faults if timeline.details.get(fault.id, {}).get("clock") != "wall")
+def _met_client_fault(call: Operation, exemptions: Exemptions) -> bool:
+    """Return whether the caller had a fault during the call, or another client of its key had."""
+    involved = exemptions.clients.on_key(call)
+    faults = exemptions.timeline.during(call.invoke.time, call.last_time)
+    return any(involved.intersection(affected_by(fault) or ()) for fault in faults)
+
+
+def _without_harmless_faults(exemptions: Exemptions) -> Timeline:
+    """Return the timeline without the faults that leave the servers as they are."""
+    timeline = exemptions.timeline.with_attempts()
+    follows_wall_clock = any(declared_shifts(timeline, exemptions.promises))
+    faults = []
+    for fault in timeline.faults:
+        impact = exemptions.impacts.by_id[fault.id]
+        if impact.wall_clock and not follows_wall_clock:
+            continue
+        if exemptions.clients.may_affect_all(impact):
+            faults.append(fault)
     return replace(timeline, faults=tuple(faults))
 
 
@@ -142,7 +157,6 @@ def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:
     if not events:
         return
     end_ns = next((event.time for event in events if _ends_load(event.process, event.f, event.value)), events[-1].time)
-    timeline = timeline.with_attempts()
     moments = {events[0].time, end_ns}
     for fault in timeline.faults:
         moments |= {events[at].time for at in (fault.start, fault.end) if at is not None}
@@ -173,7 +187,6 @@ def _nodes(history: History, timeline: Timeline) -> list[str]:
 
 def _span(start_ns: int, end_ns: int, nodes: Sequence[str], active: Sequence[Fault]) -> _Span | None:
     """Return the cluster's state under the active faults; None if one of them has an unknown effect."""
-    # That includes client pauses: a paused client looks like one that gets no answer.
     changes = [(traits(fault.kind).topology, fault) for fault in active]
     if any(change is None for change, _ in changes):
         return None

@@ -171,12 +171,13 @@ class _Key:
         return None
 
     def _left_it_held(self, holder: Span, last: Operation) -> Operation | None:
-        """Return the holder's release, if it raised without any fault, and `last` still met the lock."""
-        timeline, grant = self._exemptions.timeline, holder.by
+        """Return the holder's release, if it raised although no fault had reached it, and `last` still met the lock."""
+        grant = holder.by
         outlived = holder.end == FOREVER or holder.end + FREE_NS < last.last_time
         if not outlived or not (refused(last) or last.reason is Reason.NO_ANSWER):
             return None
-        if timeline.faults or timeline.attempts or self._exemptions.elections or grant.outcome != "ok":
+        met_fault = self._exemptions.clients.troubled_until(last) is not None
+        if met_fault or self._exemptions.elections or grant.outcome != "ok":
             return None
         own = calls_by_grant(self._operations, ("release",))[grant.index]
         release = next((one for one in own if not is_stray(one, grant, own)), None)

@@ -18,12 +18,13 @@ from typing import NamedTuple
 
 import msgspec
 
+from checker.faults.affected_clients import affected_by
 from checker.faults.exemptions import latest_expiry_ns
 from checker.faults.fault_scope import FOREVER
 from checker.faults.grant_evidence import completed
 from checker.history import History
 from checker.lock.grant_intervals import calls_by_grant
-from checker.operations import LOST, Operation, confirms_hold, refused
+from checker.operations import LOST, OPEN, Operation, confirms_hold, refused
 from checker.promises import Promises
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Finding
@@ -46,8 +47,7 @@ class RenewingChecks:
         self.history, self._keys = history, set[str]()
         if promises.lease != "ends" or promises.several or not any(map(confirms_hold, history.operations)):
             return
-        until = min((one.start for one in timeline.faults), default=len(history.events))
-        checked = [one for calls in history.by_key.values() for one in _checked(calls, until)]
+        checked = [one for calls in history.by_key.values() for one in _checked(calls, _first_fault(calls, timeline))]
         controls = (one for one in checked if one.kept_ns >= _outlasted_ns(one.grant, promises))
         self._control = control = max(controls, key=lambda one: one.kept_ns, default=None)
         lost = [one for one in checked if control is not None and 2 * one.lost_ns < control.kept_ns]
@@ -73,6 +73,16 @@ class RenewingChecks:
         control, kept_s = self._control.grant, self._control.kept_ns / NANOSECONDS
         message = f"{headline}; `held` extends the lease: it alone kept {control.key} for {kept_s:.1f} s{newline}{rest}"
         return replace(finding, message=message, data={**finding.data, "kept_by_held": control.index})
+
+
+def _first_fault(calls: Sequence[Operation], timeline: Timeline) -> int:
+    """Return the history position of the first fault of a server, or of a client that makes one of these calls."""
+    callers = {timeline.client(call.process) for call in calls}
+    for fault in timeline.faults:
+        clients = affected_by(fault)
+        if clients is None or clients & callers:
+            return fault.start
+    return OPEN
 
 
 def _outlasted_ns(grant: Operation, promises: Promises) -> int:

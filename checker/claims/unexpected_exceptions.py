@@ -26,6 +26,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
+from typing import NamedTuple
 
 from checker import run_warnings
 from checker.bounds import DETECTION_NS, EARLY_NS, SETTLE_NS, SHORT_PAUSE_NS
@@ -35,7 +36,7 @@ from checker.error_reasons import DECLARES_NONE, EXPECTED, RAISED, Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, Exemptions, doubted
-from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS, FOREVER, nanoseconds
+from checker.faults.fault_scope import DELAYING_FAULTS, FOREVER, Impact, nanoseconds
 from checker.faults.recovered_callers import recovered_calls
 from checker.faults.traits import Reach, traits
 from checker.history import History, Operation
@@ -124,62 +125,46 @@ class _Key:
         return by_period(span for span in spans if span.by.outcome == "ok")
 
 
+class _Delay(NamedTuple):
+    """From `start` on, something may have delayed calls by `length_ns`. It hit these `clients`; None: a server."""
+
+    start: int
+    length_ns: int
+    clients: frozenset[int] | None = None
+    may_affect_all: bool = True
+
+
 class _Trouble:
     """From when on (ns) the faults of a run explain an exception.
 
     Any fault explains a timeout. Any other exception needs a delay of `_TIMEOUT_NS_MIN`, and a programming error one of
     `_SHORT_DELAY_NS`. An election, a fault that does more than delay, and a call that timed out explain everything.
-    But what happened only to another client explains no programming error. Unless it can block the server, as a paused
-    transaction does, it explains other exceptions only on that client's keys.
+    But what happened only to another client explains no programming error, and nothing if that client is uninvolved.
     """
 
     def __init__(self, history: History, exemptions: Exemptions) -> None:
-        timeline = exemptions.timeline
-        impacts = {(one.kind, one.start): one for one in exemptions.impacts.all}
-        positions = {one.injected_at: one.id for one in timeline.logged}
-        injected = {positions[event.index]: event.time for event in history.events if event.index in positions}
         self._client = exemptions.impacts.client
+        self._involved = exemptions.clients
         self._recovered = recovered_calls(history, exemptions)
-        #: When each fault began, by how much it can have delayed a call, and the only clients that it reached.
-        faults: list[tuple[int, int, frozenset[int] | None]] = [(one, FOREVER, None) for one, _ in exemptions.elections]
-        #: The faults that leave nothing waiting at the server.
-        confined: list[tuple[int, int, frozenset[int] | None]] = []
-        for fault in (*timeline.faults, *timeline.attempts):
-            start = nanoseconds(fault.start_s)
-            impact = impacts.get((fault.kind, start))
-            if fault.kind not in DELAYING_FAULTS or fault.end_s is None:
-                delay_ns = FOREVER
-            elif impact is None:  # it was negligible
-                delay_ns = 0
-            else:
-                # A fault on one request starts by waiting for it.
-                since = injected.get(fault.id, start) if traits(fault.kind).reach is Reach.REQUEST else start
-                delay_ns = FOREVER if impact.closes else impact.lag if impact.lag < FOREVER else impact.end - since
-            faults.append((start, delay_ns, impact and impact.clients))
-            if impact and impact.clients and (impact.closes or impact.kind in CLOCKS):
-                confined.append(faults[-1])
-        self.first = min((start for start, *_ in faults), default=FOREVER)
-        general = (start for start, delay, clients in faults if delay >= _SHORT_DELAY_NS and not clients)
-        self._anything = min(general, default=FOREVER)
-        earlier = (one for one in history.operations if self.first <= one.last_time < self._anything)
-        timeouts = filter(_timed_out, earlier)
-        faults += ((one.last_time, FOREVER, frozenset({self._client(one)})) for one in timeouts)
-        spreading = set(faults).difference(confined)
-        self._ordinary = min((start for start, delay, _ in spreading if delay >= _TIMEOUT_NS_MIN), default=FOREVER)
-        self._by_key = history.by_key
-        self._troubled_keys: dict[str, int] = {}
-        #: The same for programming errors, by client; under None for all.
+        delays = [_Delay(start, FOREVER) for start, _ in exemptions.elections]
+        # What a fault did that was abandoned and never undone is not known.
+        attempts = exemptions.timeline.attempts
+        delays += [_Delay(nanoseconds(fault.start_s), FOREVER) for fault in attempts if fault.end is None]
+        for fault in exemptions.impacts.by_id.values():
+            delays.append(_Delay(fault.start, _delay_ns(fault), fault.clients, self._involved.may_affect_all(fault)))
+        self.first = min((delay.start for delay in delays), default=FOREVER)
+        for call in filter(_timed_out, history.operations):
+            if self._involved.troubled_until(call) is not None:
+                delays.append(_Delay(call.last_time, FOREVER, frozenset({self._client(call)})))
+        #: Since when ordinary exceptions and programming errors are explained, by the client that was hit; None: all.
+        self._ordinary: dict[int | None, int] = {}
         self._programming: dict[int | None, int] = {}
-        for start, _, clients in sorted((one for one in faults if one[1] >= _SHORT_DELAY_NS), key=lambda one: one[0]):
-            for client in clients or (None,):
-                self._programming.setdefault(client, start)
-
-    def _key_troubled_from(self, key: str) -> int:
-        """Return when (ns) a fault first hit a client that uses the key."""
-        if key not in self._troubled_keys:
-            users = set(map(self._client, self._by_key[key]))
-            self._troubled_keys[key] = min(self._programming.get(client, FOREVER) for client in users)
-        return self._troubled_keys[key]
+        for delay in sorted(delays, key=lambda delay: delay.start):
+            for client in delay.clients or (None,):
+                if delay.length_ns >= _TIMEOUT_NS_MIN:
+                    self._ordinary.setdefault(None if delay.may_affect_all else client, delay.start)
+                if delay.length_ns >= _SHORT_DELAY_NS:
+                    self._programming.setdefault(client, delay.start)
 
     def describe(self, call: Operation) -> str:
         """Return why no fault explains the call's exception."""
@@ -193,11 +178,22 @@ class _Trouble:
         """Return whether an earlier fault can explain that the call raised, or could have if it did not."""
         if call.index in self._recovered:
             return self._recovered[call.index] and not _is_programming_error(call)
-        if call.last_time >= self._anything:
-            return True
-        if not _is_programming_error(call):
-            return call.last_time >= self._ordinary or call.last_time >= self._key_troubled_from(call.key)
-        return any(call.last_time >= self._programming.get(one, FOREVER) for one in (None, self._client(call)))
+        if _is_programming_error(call):
+            since, clients = self._programming, {self._client(call)}
+        else:
+            since, clients = self._ordinary, self._involved.on_key(call)
+        return any(call.last_time >= since.get(client, FOREVER) for client in (None, *clients))
+
+
+def _delay_ns(fault: Impact) -> int:
+    """Return by how much a fault can have delayed a call; FOREVER if it does more than that."""
+    if fault.kind not in DELAYING_FAULTS or fault.closes:
+        return FOREVER
+    if fault.lag < FOREVER:
+        return fault.lag
+    if traits(fault.kind).reach is Reach.REQUEST and fault.in_effect < FOREVER:
+        return fault.end - fault.in_effect  # it began by waiting for its request
+    return fault.end - fault.start
 
 
 def _timed_out(call: Operation) -> bool:

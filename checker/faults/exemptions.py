@@ -36,6 +36,7 @@ from checker.faults.clock_shifts import Shift, declared_shifts
 from checker.faults.clock_shifts import broken_assumption as broken_assumption
 from checker.faults.fault_scope import FOREVER, Impact, Impacts, nanoseconds
 from checker.faults.grant_evidence import KeyEvidence, completed
+from checker.faults.involved_clients import InvolvedClients
 from checker.faults.known_limits import (
     CLOSED,
     SERVER_CLOCK,
@@ -43,6 +44,7 @@ from checker.faults.known_limits import (
 )
 from checker.faults.rules import Rule
 from checker.faults.session_evidence import SAFE_SILENCE, SessionEvidence, Sign, Source
+from checker.faults.silent_holders import SilentHolders
 from checker.faults.threats import (
     BLIND_RELEASE,
     HONOURED,
@@ -57,7 +59,7 @@ from checker.faults.threats import Threat as Threat
 from checker.faults.threats import doubted as doubted
 from checker.faults.tolerated_faults import ToleratedFaults
 from checker.grouping import grouped
-from checker.intervals import IntervalIndex, Postponements, indexed
+from checker.intervals import Interval, IntervalIndex, Postponements, indexed
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
 from checker.operations import OPEN, Operation
@@ -73,7 +75,8 @@ class Exemptions:
     `terms` and `strict` both say how long a grant must last. `terms` allows for such faults, including unproven causes
     such as CPU starvation; `strict` does not. `abandons` is set if the workload has holders that never release.
     `fails_over` says whether the system replaces a lost primary, for a history that records no leader; None: unknown.
-    `writes` are those of `Options`. `recovery_ns` is how long servers and clients may take to recover from a fault.
+    `writes` and `round_trips` are those of `Options`. `recovery_ns` is how long servers and clients may take to recover
+    from a fault.
     """
 
     def __init__(
@@ -87,6 +90,7 @@ class Exemptions:
         fails_over: bool | None = None,
         writes: Mapping[int, Writes] | None = None,
         recovery_ns: int = RECOVERY_NS,
+        round_trips: Mapping[int, Sequence[Interval]] | None = None,
     ) -> None:
         self.recovery_ns: int = recovery_ns
         self.promises = promises
@@ -94,6 +98,8 @@ class Exemptions:
         self._operations = operations
         self._fails_over = fails_over
         self._writes = writes or {}
+        self._round_trips = round_trips or {}
+        self._deliveries: dict[tuple[int, str | None], Postponements] = {}
         # A file lock's session is its process, which no server times out.
         local = promises.session_timeout_s is None and any("lock_file" in one for one in timeline.details.values())
         self.ends_with_process = promises.lease == "session" and local
@@ -116,6 +122,14 @@ class Exemptions:
         return ToleratedFaults(
             self.promises, self.impacts, self.timeline, elections, independent, self.recovery_ns, self._operations
         )
+
+    @cached_property
+    def clients(self) -> InvolvedClients:
+        return InvolvedClients(self.promises, self.impacts, self._operations)
+
+    @cached_property
+    def silent(self) -> SilentHolders:
+        return SilentHolders(self, self._operations, self._round_trips)
 
     @cached_property
     def shifts(self) -> IntervalIndex[Shift]:
@@ -258,11 +272,24 @@ class Exemptions:
         Two things can postpone it. If `last`, the holder's last acquire, renewal or release, got no reply, a fault may
         deliver it late. And a restarted server or a new leader may restart all leases.
         """
-        return self._expires_by(last, since, life_ns, self._lease_restarts)
+        if last.outcome == "info":
+            since = self._delivered_by(last, since)
+        return self.lease_ends_by(last, since, life_ns)
+
+    def lease_ends_by(self, holder: Operation, since: int, life_ns: int) -> int:
+        """Return `expires_by` for a lease whose holder has no request on its way after `since`."""
+        return self._expires_by(holder, since, life_ns, self._lease_restarts)
+
+    def _delivered_by(self, call: Operation, sent: int) -> int:
+        """Return when (ns) a request has arrived that was `sent` by the call's client, if it ever does."""
+        route = self.impacts.client(call), call.node
+        if route not in self._deliveries:
+            faults = self.impacts.delaying(call, FOREVER, since=0)
+            holding = (fault for fault in faults if not fault.closes and not self.tolerated.spares(call, fault))
+            self._deliveries[route] = Postponements((fault.start, fault.delivered) for fault in holding)
+        return self._deliveries[route].postpone(sent)
 
     def _expires_by(self, last: Operation, since: int, life_ns: int, restarts: Postponements) -> int:
-        if last.outcome == "info":
-            since = self.impacts.delivered_by(last, since)
         life_ns += self.tolerated.slight_shifts_ns(self.impacts.affecting(last, since, since))
         return min(FOREVER, restarts.postpone(since, life_ns) + life_ns)
 

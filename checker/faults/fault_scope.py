@@ -79,11 +79,17 @@ class Impact(NamedTuple):
     other_services: bool = False
     #: The fault in words, with its ID and times.
     name: str = ""
+    #: The time of `injected_at`.
+    in_effect: int = FOREVER
+    #: Whether its `clients` are members of a cluster that the clients form among themselves.
+    of_peers: bool = False
+    #: Whether it lost packets, so that TCP may stay silent after it.
+    backs_off: bool = False
 
     @property
     def delivered(self) -> int:
         """Return the time (ns) by which the messages that this fault delayed have arrived."""
-        if self.kind in _PACKETS:
+        if self.backs_off:
             return self.end + min(self.end - self.start, self.lag, _RETRANSMIT_NS_MAX)
         return self.end + (self.lag if self.kind == "delay" and self.lag < FOREVER else 0)
 
@@ -114,16 +120,14 @@ class Impacts:
         self._clients = timeline.clients or affected_clients.count(operations)
         named = {name for fault in faults for name in _servers(fault)} | {one.node for one in timeline.leaders}
         self.servers = max(timeline.nodes or 1, len(named.difference(*map(timeline.other_services, faults))))
-        found = [
-            one
-            for one in map(self._impact, faults)
-            if one.lag >= NEGLIGIBLE_NS or one.closes or one.kind in _OF_ONE_MESSAGE
-        ]
+        #: Every fault, even a negligible one.
+        self.by_id = {fault.id: self._impact(fault) for fault in faults}
+        found = list(filter(_is_felt, self.by_id.values()))
         found = [one._replace(quorum=one.outage and (one.quorum or self._reaches_quorum(one))) for one in found]
         minor = [one for one in found if one.outage and not one.quorum]
         outages = by_period(minor)
         joint = [part for one in minor for part in self.joint_losses(one, outages)]
-        self.all = sorted([*found, *joint, *self._peer_outages(faults)], key=lambda one: one.start)
+        self.all = sorted([*found, *joint, *self._peer_outages()], key=lambda one: one.start)
         self._of_any_client = _ClientImpacts([one for one in self.all if one.clients is None])
         self._of_client = {
             client: _ClientImpacts([one for one in self.all if one.clients is None or client in one.clients])
@@ -176,17 +180,21 @@ class Impacts:
         end, closes = max([end, *back]), restarts or bool(closes)
         vital = detail.get("outage") is True  # the nodes lost another service, which they may all need
         impact = Impact(kind, start, heals, end, touched, nodes, outage, vital, lag, closes, restarts, fault.cuts)
+        injected_at, in_effect = self._injected.get(fault.id, (OPEN, FOREVER))
         return impact._replace(
             name=fault.describe(),
             probed=bool(back),
-            injected_at=self._injected.get(fault.id, OPEN),
+            injected_at=injected_at,
+            in_effect=in_effect,
+            backs_off=kind in _PACKETS or (detail.get("mode"), detail.get("connect")) == ("silent", "fails"),
+            of_peers=bool(detail.get(PEERS)),
             wall_clock=kind == "clock" and detail.get("clock") == "wall",
             other_services=bool(self._timeline.other_services(fault)),
         )
 
-    def _peer_outages(self, faults: Sequence[Fault]) -> Iterator[Impact]:
+    def _peer_outages(self) -> Iterator[Impact]:
         """Yield the periods without a quorum, and the elections after them, where the clients are the cluster."""
-        losses = [self._impact(fault) for fault in faults if self._timeline.details.get(fault.id, {}).get(PEERS)]
+        losses = [fault for fault in self.by_id.values() if fault.of_peers]
         index = by_period(losses)
         for loss in losses:
             out: set[int] = set()
@@ -200,8 +208,10 @@ class Impacts:
                     break
 
     @cached_property
-    def _injected(self) -> dict[str, int]:
-        return {one.id: one.injected_at for one in self._timeline.logged if one.injected_at is not None}
+    def _injected(self) -> dict[str, tuple[int, int]]:
+        """By fault: the history position and the time at which it was reported as injected."""
+        logged = self._timeline.logged
+        return {fault.id: (fault.injected_at or 0, fault.injected_ns or 0) for fault in logged if fault.injected}
 
     def isolated(self, cuts: Iterable[tuple[str, str]], leaders: Collection[str]) -> frozenset[str]:
         """Return the servers that are cut off from a majority, or from a leader that has one."""
@@ -237,6 +247,10 @@ class Impacts:
     def no_majority_without(self, nodes: Collection[str]) -> bool:
         """Return whether the other servers are too few for a majority."""
         return 2 * len(nodes) >= self.servers
+
+
+def _is_felt(fault: Impact) -> bool:
+    return fault.lag >= NEGLIGIBLE_NS or fault.closes or fault.kind in _OF_ONE_MESSAGE
 
 
 def _servers(fault: Fault) -> frozenset[str]:

@@ -6,6 +6,8 @@ it. Two things can still surface later:
 
 - A grant from before the recovery may have been lost.
 - A fault that is more than a short delay may have broken pooled connections, each of which fails once.
+
+The faults of uninvolved clients do not count (`checker.faults.involved_clients`).
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from collections.abc import Hashable
 from checker.bounds import DETECTION_NS, FAILURES_MIN
 from checker.error_reasons import Reason
 from checker.faults.exemptions import Exemptions
-from checker.faults.fault_scope import DELAYING_FAULTS, FOREVER, nanoseconds
+from checker.faults.fault_scope import DELAYING_FAULTS, FOREVER
 from checker.history import History, Operation
 from checker.intervals import Postponements
 from checker.lock.grant_intervals import calls_by_grant
@@ -26,16 +28,14 @@ from checker.operations import is_answered, thread_of
 def recovered_calls(history: History, exemptions: Exemptions) -> dict[int, bool]:
     """Return, by the position of each call of a recovered caller, whether it may yet have met a stale connection."""
     impacts = exemptions.impacts
-    periods = [*exemptions.elections, *((fault.start, fault.delivered) for fault in impacts.all)]
-    for fault in exemptions.timeline.with_attempts().faults:  # even a negligible one explains a timeout
-        periods.append((nanoseconds(fault.start_s), FOREVER if fault.end_s is None else nanoseconds(fault.end_s)))
-    troubles = Postponements(periods)
+    elections = Postponements(exemptions.elections)
     worked: set[Hashable] = set()
     failures: Counter[Hashable] = Counter()
     granted: dict[str, dict[int, int]] = {}
     found = {}
-    for call in history.operations if periods else ():
-        healed = troubles.last_end(call.last_time)
+    for call in history.operations:
+        ends = elections.last_end(call.last_time), exemptions.clients.troubled_until(call)
+        healed = max((end for end in ends if end is not None), default=None)
         if healed is None or call.invoke.time < healed:
             continue
         caller = impacts.client(call), thread_of(call), healed

@@ -84,6 +84,12 @@ class ToleratedFaults:
             return False
         return not any(fault.quorum for fault in outages) and self.must_serve(call, outages)
 
+    def spares(self, call: Operation, fault: Impact) -> bool:
+        """Return whether the fault holds up no request of the caller: it hit only followers that it does not use."""
+        if fault.quorum or not self.timeline.leaders:
+            return False
+        return self._is_pinned and self.must_serve(call, [fault])
+
     def unaffected_since(self, call: Operation, faults: Sequence[Impact]) -> int | None:
         """Return since when (ns) the call's node served others in spite of bystanders' faults; None if not shown.
 

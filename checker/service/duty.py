@@ -7,7 +7,7 @@ a further fault can only make a call less owed. The recovery bound starts at tha
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import cache, cached_property
+from functools import cached_property
 from itertools import islice
 from typing import NamedTuple
 
@@ -58,7 +58,6 @@ class Duty:
         self._impacts = exemptions.impacts
         self._tolerated = exemptions.tolerated
         self._promises = exemptions.promises
-        self._users = cache(self._users_of)
         self.quorums = Quorums(history, exemptions)
         self.recovery_ns = nanoseconds(options.recovery_s_max)
         self.failover_ns = nanoseconds(options.progress_s_max)
@@ -171,21 +170,15 @@ class Duty:
             yield from (Exempt(fault.delivered, Rule.OWN_CHOICE, fault.name, fault.start) for fault in felt)
 
     def _blocked_by_client(self, call: Operation, start: int) -> Iterator[Exempt]:
-        """Any grant shows that the server is not blocked, but on the faulty client's key only the caller's does."""
+        """On the faulty client's key, only the caller's own grant or the end of that client's session ends this."""
         client = self._impacts.client(call)
+        involved = self._exemptions.clients
         for fault in self._blocking.overlapping(start, call.last_time):
-            faulty = fault.clients or frozenset()
-            if client in faulty:
+            until = involved.affects_until(fault, call)
+            if until is None or client in (fault.clients or ()):
                 continue
-            grants = between(self.grants, fault.start, fault.heals, lambda grant: grant.invoke.time)
-            later = (grant for grant in grants if grant.index > fault.injected_at)
-            if not faulty.isdisjoint(self._users(call.key)):
-                later = (grant for grant in later if self._impacts.client(grant) == client)
-            served = next((grant.last_time for grant in later), FOREVER)
-            yield Exempt(min(served, fault.delivered), Rule.BLOCKED, fault.name, fault.start)
-
-    def _users_of(self, key: str) -> set[int]:
-        return set(map(self._impacts.client, self._history.by_key[key]))
+            until = min(until, involved.served_during(fault, client), self._exemptions.silent.session_end(fault, call))
+            yield Exempt(until, Rule.BLOCKED, fault.name, fault.start)
 
     def _leftover_grant(self, call: Operation, start: int, tolerated: Sequence[Impact]) -> Iterator[Exempt]:
         """A server that missed a release refuses the key for one more lease, and for as long as its clock is behind."""

@@ -7,8 +7,9 @@ lease of every possible holder had expired. `valid` is confirmed by one pass ove
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 
-from checker.history import NEMESIS, OPEN, History, Operation
+from checker.history import NEMESIS, OPEN, Event, History, Operation
 from checker.verifier import fault_intervals
 from checker.verifier.certificate_format import Promises, Proof, Rejected
 
@@ -28,7 +29,6 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
     final = [index for index in phases if (history.events[index].value or {}).get("name") == "final"]
     if not final:
         raise Rejected("the history has no final phase")
-    calm = _stable_from(history)
     keys = {key for key, calls in history.by_key.items() if calls[0].value.get("step") != KEEPER}
     last: dict[str, Operation] = {}
     had: set[str] = set()
@@ -39,21 +39,42 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
     if proof.verdict == "invalid":
         attempt = next((one for one in last.values() if [one.index] == proof.operations and one.key not in had), None)
         refused = attempt is not None and attempt.outcome == "fail" and attempt.reason in ("held", "timeout")
-        if attempt is not None and refused and not _may_be_held(history, attempt, calm):
+        if attempt is not None and refused and not _may_be_held(history, attempt):
             return
         raise Rejected("the cited operation does not show that a key could not be acquired")
     if not last or set(last) != keys:
         raise Rejected("not every key was tried in the final phase")
     for key in set(last) - had:
-        if not _may_be_held(history, last[key], calm):
+        if not _may_be_held(history, last[key]):
             raise Rejected(f"key {key!r} could not be acquired")
 
 
-def _stable_from(history: History) -> int:
+def _faults(history: History, acquire: Operation) -> Iterator[fault_intervals.FaultInterval]:
+    """Yield the faults, except those that hit only other clients than the one of this acquire."""
+    phases = (event.value or {} for event in history.events if event.process == NEMESIS and event.f == "phase")
+    count = next((phase["clients"] for phase in phases if isinstance(phase.get("clients"), int)), 0)
+    for fault in fault_intervals.active(history.events, attempts=True):
+        hit = _only_clients(history.events[fault.begins])
+        if not count or not hit or f"client-{acquire.process % count}" in hit:
+            yield fault
+
+
+def _only_clients(injection: Event) -> set[str]:
+    """Return the clients that a fault hit, or whose links it hit; none if it can affect any client."""
+    match injection.value:
+        case {"detail": {"cuts": [_, *_] as cuts}} if not injection.f.startswith("client-"):
+            places = [link for link in cuts if isinstance(link, list | tuple)]
+        case {"targets": [*targets]}:
+            places = [[target] for target in targets]
+        case _:
+            return set()
+    clients = [{name for name in map(str, place) if name.startswith("client-")} for place in places]
+    return set[str]().union(*clients) if all(clients) else set()
+
+
+def _stable_from(history: History, acquire: Operation) -> int:
     """Return the position after the last fault and the last leader change; OPEN if a fault was never healed."""
-    return max(
-        [0, *_changes(history), *(fault.ends for fault in fault_intervals.active(history.events, attempts=True))]
-    )
+    return max([0, *_changes(history), *(fault.ends for fault in _faults(history, acquire))])
 
 
 def _changes(history: History) -> list[int]:
@@ -67,7 +88,7 @@ def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
     """Return whether the acquire's node stayed up long enough to release an unacknowledged grant."""
     events = history.events
     spans: list[tuple[float, float, bool]] = [(events[at].time, events[at].time, False) for at in _changes(history)]
-    for fault in fault_intervals.active(events, attempts=True):
+    for fault in _faults(history, acquire):
         first = events[fault.begins]
         targets = (first.value or {}).get("targets")
         hit = first.f in STATE_LOSING_FAULTS and isinstance(targets, list) and acquire.node in targets
@@ -86,7 +107,7 @@ def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
     return not any(hit and begins < done and ends >= acquire.invoke.time for begins, ends, hit in spans)
 
 
-def _may_be_held(history: History, attempt: Operation, calm: int) -> bool:
+def _may_be_held(history: History, attempt: Operation) -> bool:
     """Return whether a possible holder's lease may still have been running when the attempt ended."""
     if attempt.completion is None:
         return False
@@ -104,7 +125,7 @@ def _may_be_held(history: History, attempt: Operation, calm: int) -> bool:
         # know that, and only while they stay up.
         token = (one.completion.value or {}).get("token") if one.completion is not None else None
         hung_up = one.outcome == "info" and (one.invoke.value or {}).get("abandon_ms") == 0 and token is None
-        if hung_up and one.index >= calm:
+        if hung_up and one.index >= _stable_from(history, one):
             continue
         # A client that reports having received no token does not hold the lock either.
         if (

@@ -2,9 +2,9 @@
 
 Clients take turns on each key, so a healthy lock is never contended and the phase takes a few round trips. A client
 whose acquire fails or whose release raises retries for long enough that `checker.claims.reacquire_after_heal` can
-distinguish a slow lock from a broken one. If it still fails, the phase ends. If a released key is slow to reach the
-next client, an earlier fault may be the cause, so the phase waits for the fault's effects to expire and tries that
-handover again.
+distinguish a slow lock from a broken one. If it still fails, the phase ends, unless it gets `Overtime`. If a released
+key is slow to reach the next client, an earlier fault may be the cause, so the phase waits for the fault's effects to
+expire and tries that handover again.
 
 The fresh client shows that the faults left nothing that shuts newcomers out. The cases of a test mostly have a newcomer
 already: a client that first connected after the last fault, and gets its first grant here. If every call of the phase
@@ -43,6 +43,7 @@ from checker.promises import EVERYTHING
 from checker.witness_calls import WITNESS
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
+from fencepost.runs.overtime import Overtime
 from fencepost.runs.running_leases import RunningLeases
 from fencepost.runs.service_check import ServiceCheck
 from fencepost.scenario import Scenario, adapters, keepers
@@ -113,7 +114,9 @@ class FinalPhase:
         earlier: Sequence[Event] = (),
         *,
         awaits_expiry: bool = True,
+        overtime: Overtime | None = None,
     ) -> None:
+        self._overtime = overtime
         self._spec = scenario.workload
         self._clients = keepers.all_clients(scenario)
         self._nodes = scenario.nodes
@@ -375,7 +378,8 @@ class FinalPhase:
             for key in self._not_released(granted):
                 granted.remove(key)
                 raised[key].append(began := time())
-                if len(raised[key]) >= FAILURES_MIN and began - raised[key][0] > self._failing_s:
+                is_overdue = len(raised[key]) >= FAILURES_MIN and began - raised[key][0] > self._failing_s
+                if is_overdue and not await self._has_overtime():
                     return False
             for key in granted:
                 del pending[key]
@@ -392,10 +396,14 @@ class FinalPhase:
 
     async def _pause_before_retry(self, attempt: int, tried_s: float, keys: Collection[str]) -> bool:
         """Pause after a failed attempt. Return False at once if these keys have had all their time."""
-        if attempt >= FAILURES_MIN and tried_s > max(map(self._limit_s, keys)):
+        is_overdue = attempt >= FAILURES_MIN and tried_s > max(map(self._limit_s, keys))
+        if is_overdue and not await self._has_overtime():
             return False
         await asyncio.sleep(PAUSE_S if attempt < IMMEDIATE_ATTEMPTS else LONG_PAUSE_S)
         return True
+
+    async def _has_overtime(self) -> bool:
+        return self._overtime is not None and await self._overtime.is_granted()
 
     def _acquire(self, key: str, attempt: int, *, released: bool) -> Step:
         wait_ms = 0 if released and attempt < IMMEDIATE_ATTEMPTS else RETRY_WAIT_MS

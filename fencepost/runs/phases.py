@@ -30,6 +30,7 @@ from fencepost.runs import log_stamps
 from fencepost.runs.analysis import node_evidence
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.masked_history import MaskingWriter
+from fencepost.runs.overtime import Overtime
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, stop_budget_s
 from fencepost.runs.workload_phases import Record, RecordedPhases
@@ -74,6 +75,7 @@ class Run:
         self.masked_a_key = False
         #: Whether a plain script's steps are recorded and held to their story. A test judges its own cases.
         self.narrates = False
+        self.overtime: Overtime | None = None
 
     async def run(self) -> None:
         """Run all phases. Raises PhaseError.
@@ -125,6 +127,7 @@ class Run:
                 ledger,
                 self.earlier,
                 narrates=self.narrates,
+                overtime=self.overtime,
             )
             own = self.service.owns_nodes and not self.service.undisturbed
             stamping = log_stamps.following(self.service.logs, self._folder, clock, own=own)

@@ -10,6 +10,7 @@ from cluster.concurrency import DeadlineError, within
 from cluster.places.base import Place
 from cluster.readiness import Readiness, await_ready
 from fencepost.runs import final_phase
+from fencepost.runs.overtime import OVERTIME_S_MAX
 from fencepost.scenario import Scenario, story
 from fencepost.scenario.model import RECOVER_QUORUM, RECOVERY_NS
 from nemesis.overtime import OVERTIME_NS_MAX
@@ -92,7 +93,8 @@ def final_budget_s(scenario: Scenario) -> float:
     workload = scenario.workload
     turns = -(-(workload.keys + workload.left) // workload.clients)
     patience_s = (kinds.longest_lease_ms(workload) + workload.timeout_ms) / 1000 + SLACK_S
-    return 2 * turns * patience_s + (final_phase.budget_s(scenario) if final_phase.is_judged(scenario) else 0)
+    rounds_s = final_phase.budget_s(scenario) + OVERTIME_S_MAX if final_phase.is_judged(scenario) else 0
+    return 2 * turns * patience_s + rounds_s
 
 
 def budget_s(scenario: Scenario) -> float:

@@ -21,6 +21,7 @@ from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
 from fencepost.runs import early_end, final_phase, place_health, quorum_recovery, step_triggers
 from fencepost.runs.interrupts import STORY_WAS_PLAYED, TIME_WAS_UP, Interrupts
+from fencepost.runs.overtime import Overtime
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.stories.director import Director
 from fencepost.runs.stories.narrator import Narrator
@@ -81,6 +82,7 @@ class RecordedPhases:
         earlier: Sequence[Event] = (),
         *,
         narrates: bool = False,
+        overtime: Overtime | None = None,
     ) -> None:
         self._scenario = scenario
         place = self._place = service.place
@@ -125,7 +127,12 @@ class RecordedPhases:
         self._rounds: final_phase.FinalPhase | None = None
         if rounds:
             self._rounds = final_phase.FinalPhase(
-                scenario, record, service.clients.processes, earlier, awaits_expiry=self._awaits_expiry
+                scenario,
+                record,
+                service.clients.processes,
+                earlier,
+                awaits_expiry=self._awaits_expiry,
+                overtime=overtime,
             )
         self._clients = Interpreter(
             connect=service.connect,

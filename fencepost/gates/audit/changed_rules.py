@@ -11,11 +11,15 @@ from dataclasses import replace
 
 import checker
 from checker import ClaimResult, Finding, Verdict
+from checker.bounds import FREE_NS
 from checker.claims import availability, ghost_locks, node_exits
 from checker.service import judge, outages
+from checker.timeline import NANOSECONDS
 from fencepost.basics import vocabulary
 
 _OUTAGES = (outages.OUTAGE, outages.KEEPS_FAILING, outages.MINORITY_OUTAGE, outages.UNRECOVERED)
+#: The kinds of finding that the fault of an uninvolved client used to exempt.
+_EXEMPT_BY_CLIENTS = ("stuck", "hung", "exception", "no-progress", "not-had", "expired-late")
 
 
 def as_released(today: checker.Results, stored: checker.Results) -> tuple[checker.Results, list[str]]:
@@ -37,8 +41,21 @@ def _changed(today: checker.Results, stored: checker.Results) -> Iterator[str]:
             continue
         stricter = now if Verdict.worst([now.verdict, then.verdict]) is now.verdict else then
         deciding = [finding for finding in stricter.findings if finding.verdict is stricter.verdict]
-        if deciding and all(_has_changed(finding, then) for finding in deciding):
+        changed = (_has_changed(finding, then) or _was_exempt(finding, today) for finding in deciding)
+        if deciding and all(changed):
             yield name
+
+
+def _was_exempt(finding: Finding, today: checker.Results) -> bool:
+    """Return whether rules before version 5 let this pass: after any client's fault, or early in a long wait."""
+    kind = finding.data.get("kind")
+    if kind == "free-key":
+        waiter = finding.operations[-1]
+        if (waiter.completed_s or 0) - waiter.invoked_s > FREE_NS / NANOSECONDS:
+            return True
+    if not today.coverage.get("clients"):
+        return False
+    return kind in _EXEMPT_BY_CLIENTS or "kept_by_held" in finding.data
 
 
 def _has_changed(finding: Finding, then: ClaimResult) -> bool:

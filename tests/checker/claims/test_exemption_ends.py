@@ -230,9 +230,9 @@ def test_a_fault_explains_exceptions_until_their_caller_has_recovered(kind, line
 
 
 @pytest.mark.parametrize(
-    ("kind", "client", "violated"), [("client-kill", 1, False), ("client-kill", 3, True), ("client-pause", 3, False)]
+    ("kind", "client", "violated"), [("client-kill", 1, False), ("client-kill", 3, True), ("client-pause", 3, True)]
 )
-def test_a_killed_client_explains_exceptions_only_on_its_keys(kind, client, violated):
+def test_an_idle_client_explains_exceptions_only_on_its_keys(kind, client, violated):
     assert is_violated("errors", USED + fault(kind, f"client-{client}", 5, 9) + acquire(7, 2, RAISES)) is violated
 
 

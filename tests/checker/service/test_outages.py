@@ -199,7 +199,7 @@ def test_another_clients_pause_explains_nothing_after_a_grant(name, paused, unti
 
 
 def test_a_paused_client_may_block_the_renewals_of_an_earlier_grant():
-    lines = [(0.5, "0 acquire a lease_ms=99000\n0 ok")]
+    lines = [(0.5, "0 acquire a lease_ms=99000\n0 ok"), (0.9, "2 acquire c"), (71, "2 ok")]
     lines += [(2 + turn, f"{turn * CLIENTS} renew a\n{turn * CLIENTS} info timeout") for turn in range(60)]
     assert recovery(lines).verdict is Verdict.INVALID
     blocked = recovery(fault(1, 70, "client-pause", "client-2"), lines)

@@ -1,83 +1,102 @@
-"""A slow machine makes a run longer, and drops no fault. The simulation stands in for real nodes."""
+"""A final phase goes on for as long as the checker needs, in virtual time."""
 
 import asyncio
-import json
-from dataclasses import replace
+from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
-from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
-from fencepost.runs import time_budgets, workload_phases
-from fencepost.scenario import dump, load, resolved
-from nemesis.nemesis import Nemesis
-from nemesis.overtime import OVERTIME_NS_MAX, Overtime
-from nemesis.schedule import plan
+import checker
+from checker.history import NEMESIS, Event
+from cluster.places.sim.loop import VirtualLoop
+from cluster.systems.base import Outcome
+from fencepost.runs import event_loop
+from fencepost.runs.final_phase import FinalPhase
+from fencepost.runs.overtime import OVERTIME_S_MAX, Overtime
+from fencepost.scenario import reader
+from workloads.behaviours.final_generator import per_thread_steps
+from workloads.generators.client_state_machine import Step
+from workloads.interpreter import Interpreter
 
-WORKLOAD = {"kind": "mutex", "clients": 2, "keys": 1, "rate": "6/s", "lease": "1s", "hold": "200ms"}
-PAUSES = [{"fault": "pause", "target": "one", "at": f"{at}s", "for": "1s"} for at in (1, 3, 5)]
-
-
-def loaded(folder, workload=(), **fields):
-    plain = {"nodes": 1, "time_limit": "8s", "workload": WORKLOAD | dict(workload), "nemesis": PAUSES, **fields}
-    (folder / "s.yaml").write_text(json.dumps(plain))
-    return load(folder / "s.yaml")
-
-
-def slow_run(scenario, takes_s, monkeypatch):
-    """Return a run in which each injection takes `takes_s`, and each healing a quarter of that."""
-
-    class SlowNemesis(Nemesis):
-        def __init__(self, *parts, **named):
-            super().__init__(*parts, **named | {"simulated": False})
-
-        async def _apply(self, *parts):
-            await asyncio.sleep(takes_s)
-            return await super()._apply(*parts)
-
-        async def _confirm(self, fault):
-            await asyncio.sleep(takes_s / 4)
-            return await super()._confirm(fault)
-
-    monkeypatch.setattr(workload_phases, "Nemesis", SlowNemesis)
-    for module in (workload_phases, time_budgets):
-        monkeypatch.setattr(module, "has_overtime", lambda _: True)
-    return simulate(replace(scenario, place="sim"))
+SCENARIO = """
+nodes: 1
+time_limit: 1s
+checks: [available]
+workload: {kind: mutex, clients: 1, keys: 1, lease: 1s, rate: 1/s, hold: 1ms}
+"""
 
 
-def times_s(run, field, value):
-    return [event.time / 1e9 for event in run.events if (event.value or {}).get(field) == value]
+async def after_a_cut(scenario, cut_s, failing_s, *, prolonged):
+    """Return the verdict and the final phase's seconds, if acquires fail for `failing_s` after a partition."""
+    time, events, failing_until = asyncio.get_running_loop().time, [], 0
 
+    def clock():
+        return round(time() * 1e9)
 
-@pytest.mark.parametrize("kind", ["mutex", "steady"])
-def test_late_faults_keep_their_load_and_half_of_their_pauses(tmp_path, monkeypatch, kind):
-    scenario = loaded(tmp_path, {"kind": kind}, coverage={"pauses": 3, "contended": 0})
-    run = slow_run(scenario, 8, monkeypatch)
-    assert run.results.exit_code == 0
-    healed, (end,) = times_s(run, "action", "healed"), times_s(run, "name", "recovery")
-    assert times_s(run, "action", "inject")[1:] == pytest.approx([at + 0.5 + 8 for at in healed[:2]], abs=0.1)
-    assert end == pytest.approx(healed[-1] + 1, abs=0.2)
-    assert any(event.f == "acquire" and healed[-1] < event.time / 1e9 < end for event in run.events)
+    def record(process, type, f, key=None, value=None, error=None, node=None):
+        events.append(Event(len(events), clock(), process, type, f, key, value, error, node))
+        return events[-1]
 
-    (tmp_path / "repro.yaml").write_text(dump(resolved(scenario, run.resolved)))
-    replayed = [spec.at_ns / 1e9 for spec in load(tmp_path / "repro.yaml").nemesis]
-    assert replayed == pytest.approx(times_s(run, "action", "inject"), abs=0.1)
+    async def acquire(*_, **__):
+        await asyncio.sleep(1)
+        return Outcome("fail", error="no-leader") if time() < failing_until else Outcome("ok", {"token": len(events)})
 
+    def judge():
+        return checker.check(events, ["available"])
 
-def test_a_punctual_run_keeps_to_its_plan(tmp_path, monkeypatch):
-    run = slow_run(loaded(tmp_path), 0, monkeypatch)
-    assert times_s(run, "action", "inject") + times_s(run, "name", "recovery") == pytest.approx([1, 3, 5, 8], abs=0.1)
-
-
-def test_overtime_ends(tmp_path):
-    scenario = loaded(tmp_path)
-    limit_ns = scenario.time_limit_ns
-    overtime = Overtime(plan(scenario.nemesis, 0, limit_ns), limit_ns)
-    assert [overtime.needs_load(limit_ns + late_ns) for late_ns in (0, OVERTIME_NS_MAX)] == [True, False]
+    client = mock.Mock(["close"], acquire=acquire, release=mock.AsyncMock(return_value=Outcome("ok")))
+    client.close = mock.AsyncMock()
+    processes = SimpleNamespace(discard=mock.AsyncMock())
+    final = FinalPhase(scenario, record, processes, overtime=Overtime(judge) if prolonged else None)
+    connect = mock.AsyncMock(return_value=client)
+    clients = Interpreter(connect=connect, nodes=["n1"], threads=1, record=final.record, clock=clock)
+    await clients.run(per_thread_steps([(0, Step("acquire", "k1", {"lease_ms": 1000, "wait_ms": 0}))]))
+    cut = {"fault": "f1", "targets": ["n1"], "evidence": "seen"}
+    record(NEMESIS, "info", "partition", value=cut | {"action": "injected"})
+    await asyncio.sleep(cut_s)
+    record(NEMESIS, "info", "partition", value=cut | {"action": "healed"})
+    record(NEMESIS, "info", "phase", value={"name": "final"})
+    healed = time()
+    failing_until = healed + failing_s
+    await final.run(clients, [0], None)
+    return judge().verdict, time() - healed
 
 
 @pytest.mark.parametrize(
-    ("fields", "expected"),
-    [({}, True), ({"place": "sim"}, False), ({"workload": {"steps": [{"client": 0, "do": "acquire"}]}}, False)],
+    ("cut_s", "failing_s", "prolonged", "verdict", "within_s"),
+    [
+        (20, 999, False, "unknown", 50),
+        (20, 999, True, "invalid", 70),
+        (30, 55, True, "valid", 65),
+        (0.1, 999, True, "invalid", 50),
+    ],
 )
-def test_only_a_random_load_on_real_nodes_has_overtime(tmp_path, fields, expected):
-    assert time_budgets.has_overtime(loaded(tmp_path, **fields)) == expected
+def test_a_run_takes_the_time_that_its_verdict_needs(tmp_path, cut_s, failing_s, prolonged, verdict, within_s):
+    (tmp_path / "cut.yaml").write_text(SCENARIO)
+    run = after_a_cut(reader.read(tmp_path / "cut.yaml"), cut_s, failing_s, prolonged=prolonged)
+    reached, took_s = in_virtual_time(run)
+    assert reached == verdict
+    assert took_s < within_s
+
+
+@pytest.mark.parametrize(
+    ("kind", "violated", "seconds"),
+    [("unrecovered", (), OVERTIME_S_MAX), ("unrecovered", ("fencing",), 0), ("cpu-starvation", (), 0)],
+)
+def test_overtime_is_limited_and_only_for_a_verdict_that_time_can_change(kind, violated, seconds):
+    claim = mock.Mock(findings=[mock.Mock(data={"kind": kind})])
+    overtime = Overtime(lambda: mock.Mock(violated=violated, claims={"available": claim}))
+
+    async def granted_s():
+        steps = 0
+        while await overtime.is_granted():
+            await asyncio.sleep(0.5)
+            steps += 1
+        return steps / 2
+
+    assert in_virtual_time(granted_s()) == seconds
+
+
+def in_virtual_time(coroutine):
+    with mock.patch.object(asyncio, "to_thread", mock.AsyncMock(side_effect=lambda function: function())):
+        return event_loop.run(coroutine, VirtualLoop)

@@ -421,12 +421,20 @@ class Script:
         """Whether a client is stopped between two file operations. It may hold a guard, which no lease ends."""
         return not self.subject.networked and any(one.fault in HOLDS for one in self.faults)
 
-    def take_over(self, id: str = "takeover", **options: Any) -> None:
-        """Add a step in which the competing client acquires the lock as soon as any current grant has expired."""
+    def take_over(self, id: str = "takeover", *, from_silent: bool = False, **options: Any) -> None:
+        """Add a step in which the competing client acquires the lock as soon as any current grant has expired.
+
+        `from_silent` is set if the holder is paused or cut off, so that it cannot keep its lock alive.
+        """
         expiry_s = self.lease_s if self._guarded and self.subject.promises.lease == "session" else self.expiry_s
         must_expire = self.subject.promises.lease == "ends" and not self._guarded
         # A refusal is then suspect, and the next step may free the lock. So it asks until the checker can decide.
-        self.acquire(id, RIVAL, retry_s=expiry_s + (STUCK_S if must_expire else EXPIRY_SLACK_S), **options)
+        promises = self.subject.promises
+        if from_silent and (promises.lease in ("ends", "renewed") or promises.session_timeout_s):
+            slack_s = EXPIRY_SLACK_S + STUCK_S
+        else:
+            slack_s = STUCK_S if must_expire else EXPIRY_SLACK_S
+        self.acquire(id, RIVAL, retry_s=expiry_s + slack_s, **options)
         if must_expire:
             self.require(requirements.granted(id, "the competing client"))
         elif not self.subject.blocks:

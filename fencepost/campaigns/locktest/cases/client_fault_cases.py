@@ -91,7 +91,7 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
             continue
         script = holding(subject)
         script.fault("fault", CLIENT_DISCONNECT if mode else CLIENT_PAUSE, options={"mode": mode} if mode else None)
-        script.take_over()
+        script.take_over(from_silent=True)
         if mode and subject.can("held") and not subject.blocks:
             # A holder that relies on the server's word cannot learn of its loss while it is cut off.
             script.sleep(QUEUE_S)
