@@ -185,16 +185,15 @@ def _repeated(
     starts = [start for start, _, _ in gaps]
     times: dict[int, list[int]] = {}
     for one, since in refusals:
-        assert one.completion is not None
         place = bisect_right(starts, since - RELEASED_NS) - 1
         if place < 0 or one.error != "held" or one.index not in isolated or since != one.invoke.time:
             continue
         start, end, last = gaps[place]
+        if one.last_time > end:
+            continue
         # A session lock may be released by closing a connection, which a starved server notices late.
-        starved = (time.stalled_ns if promises.lease == "session" else time.suspected_ns)(
-            one, start, one.completion.time
-        )
-        if one.completion.time <= end and not starved:
+        starved_ns = time.stalled_ns if promises.lease == "session" else time.suspected_ns
+        if not starved_ns(one, start, one.last_time):
             times.setdefault(place, []).append(since)
             if len(times[place]) == REFUSALS_MIN:
                 yield one, times[place][0], last

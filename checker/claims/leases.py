@@ -19,7 +19,7 @@ acquire's completion plus the lease. Without that bound it is only measured. Ren
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, islice
+from itertools import chain
 from typing import Any
 
 from checker.claims import linearizable
@@ -56,7 +56,8 @@ def check(
                 continue
             start, shown_before = starts[grant.index]
             until = start + int(lease_ns * (1 - clock_error))
-            later = chain(successors.get(grant.token, ()), islice(operations, position + 1, None))
+            following = map(operations.__getitem__, range(position + 1, len(operations)))  # `islice` walks there
+            later = chain(successors.get(grant.token, ()), following)
             observation = next(_lost(grant, own, later, until), None)
             if observation is not None:
                 exempt = broken_assumption(timeline, grant.index, observation.end) is not None

@@ -24,6 +24,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
@@ -69,15 +70,16 @@ def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late
 def _of_witnesses(operations: Sequence[Operation], exemptions: Exemptions) -> Iterator[Span]:
     """Yield the periods in which witnesses may have held the key, each under the acquire that preceded it."""
     calls = exemptions.timeline.witnessed_by_key.get(operations[0].key, ()) if operations else ()
+    acquires = [operation for operation in operations if operation.f == "acquire"]
     for call, following in zip_longest(calls, calls[1:]):
-        earlier = [one for one in operations if one.f == "acquire" and one.invoke.time <= call.began]
+        earlier = bisect_right(acquires, call.began, key=lambda acquire: acquire.invoke.time)
         if not earlier:
             continue
-        end = call.ended
+        acquire, end = acquires[earlier - 1], call.ended
         if call.answer is Answer.ERROR or (following is None and call.f == "acquire"):
-            life = latest_expiry_ns(exemptions.promises, earlier[-1].lease_ns) + GRACE_NS
-            end = exemptions.expires_by(earlier[-1], exemptions.impacts.delivered_by(earlier[-1], end), life)
-        yield Span(call.began, end, earlier[-1])
+            life = latest_expiry_ns(exemptions.promises, acquire.lease_ns) + GRACE_NS
+            end = exemptions.expires_by(acquire, exemptions.impacts.delivered_by(acquire, end), life)
+        yield Span(call.began, end, acquire)
 
 
 def _spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:

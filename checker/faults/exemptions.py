@@ -180,8 +180,7 @@ class Exemptions:
 
     def is_held(self, key: str, start: int, end: int) -> bool:
         """Return whether one grant of the key was in force from `start` to `end` (ns), as its release confirmed."""
-        evidence = self._keys[key]
-        return any(completed(grant) <= start and end <= evidence.released(grant) < FOREVER for grant in evidence.grants)
+        return self._keys[key].is_held(start, end)
 
     def outlived_rival(self, grant: Operation) -> Sign | None:
         """Return the sign that a grant had not expired when a rival got its key; None without a rival or a sign."""

@@ -145,6 +145,10 @@ class Impacts:
         """
         return self._of(operation).active.overlapping(start, end)
 
+    def of_servers(self, start: int, end: int) -> list[Impact]:
+        """Return the server faults between two times."""
+        return self._of_any_client.active.overlapping(start, end)
+
     def delaying(self, operation: Operation, time: int, since: int | None = None) -> list[Impact]:
         """Return the faults that may be holding up a message of the operation's client at `time`, or from `since`."""
         return self._of(operation).delaying.overlapping(time if since is None else since, time)

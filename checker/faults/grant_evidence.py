@@ -8,7 +8,7 @@ from functools import cached_property
 
 from checker.error_reasons import Reason
 from checker.faults.fault_scope import FOREVER
-from checker.intervals import IntervalIndex
+from checker.intervals import IntervalIndex, Postponements
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import LOST, UNCONFIRMED, Operation, confirms_hold, was_leading
 
@@ -19,8 +19,8 @@ class KeyEvidence:
     def __init__(self, operations: Sequence[Operation]) -> None:
         self._operations = operations
         self._uses = calls_by_grant(operations)
-        self._acquires = [one for one in operations if one.f == "acquire"]
-        self.grants = sorted((one for one in self._acquires if one.outcome == "ok"), key=lambda one: one.end)
+        grants = (call for call in operations if (call.f, call.outcome) == ("acquire", "ok"))
+        self.grants = sorted(grants, key=lambda grant: grant.end)
         self._election = any(map(was_leading, operations))
 
     @cached_property
@@ -30,6 +30,16 @@ class KeyEvidence:
     def released(self, grant: Operation) -> int:
         own = self._uses.get(grant.index, ())
         return max((completed(one) for one in own if one.f == "release" and one.outcome == "ok"), default=FOREVER)
+
+    def is_held(self, start: int, end: int) -> bool:
+        """Return whether one grant was in force from `start` to `end`, as its release confirmed."""
+        last_release = self._confirmed_holds.last_end(start)
+        return last_release is not None and end <= last_release
+
+    @cached_property
+    def _confirmed_holds(self) -> Postponements:
+        holds = ((completed(grant), self.released(grant)) for grant in self.grants)
+        return Postponements((granted, released) for granted, released in holds if released < FOREVER)
 
     def last_renewal(self, grant: Operation, by: int) -> Operation:
         """Return the call that had last started the grant's lease at the time `by` (ns): a renewal, or the acquire."""
@@ -70,7 +80,8 @@ class KeyEvidence:
                 return
             sure = one.completion is not None and not (one.completion.value or {}).get(UNCONFIRMED)
             if one.f == "renew":
-                latest = self.grants[: bisect_right(self.grants, one.index, key=lambda one: one.end)][-1:]
+                earlier = bisect_right(self.grants, one.index, key=lambda one: one.end)
+                latest = self.grants[max(0, earlier - 1) : earlier]
                 sure = sure and any(other is not grant and self._holds_at(other, one.end) for other in latest)
             if sure and not self._election and (confirms_hold(one) if one.f == LOST else one.outcome == "ok"):
                 yield one
@@ -92,7 +103,7 @@ class KeyEvidence:
         for one in self._uses.get(grant.index, ()):
             if one.f == "renew" and one.outcome == "ok" and start < one.invoke.time and completed(one) < end:
                 yield one
-        rivals = [one for one in self._acquires if one.invoke.time < end and completed(one) > grant.invoke.time]
+        rivals = [call for call in self.calls.overlapping(grant.invoke.time + 1, end - 1) if call.f == "acquire"]
         busy_until = start
         for one, following in zip(rivals, [*(one.invoke.time for one in rivals[1:]), end], strict=False):
             refused = one.reason in (Reason.HELD, Reason.GAVE_UP) or (
