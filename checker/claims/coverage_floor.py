@@ -66,8 +66,9 @@ def shortfalls(
     causes = []
     if missed("grants"):
         causes.append(("grants", f"no lock was granted: {_most_frequent_error(operations, 'acquire')}"))
+    # The columns pass no operations, and so cannot tell a script without releases from one whose releases failed.
+    unlisted = plan.scripted and bool(operations) and all(call.f != "release" for call in operations)
     # Without a grant there is nothing to release or to compete for.
-    unlisted = plan.scripted and all(one.f != "release" for one in operations)
     if found["grants"] and missed("releases") and not unlisted and not _ends_while_held(operations, events):
         causes.append(("releases", f"no lock was released: {_most_frequent_error(operations, 'release')}"))
     if found["grants"] and missed("contended") and plan.clients != 1 and not plan.scripted:

@@ -3,7 +3,8 @@
 import pytest
 
 import checker
-from checker import Engine, Options, Plan, Verdict
+from checker import Engine, Options, Plan, Promises, Verdict, story
+from checker.run_warnings import ALREADY_LEADS
 from tests.checker import script
 from tests.fencepost.typed import written
 
@@ -17,8 +18,10 @@ FINAL = 'nemesis phase {"name": "final"}\n'
 PAUSED = 'nemesis pause {"fault": "f1", "action": "injected", "evidence": "state T"}\n'
 SKIPPED = 'nemesis kill {"fault": "f2", "action": "skipped", "reason": "no leader"}\n'
 SHIFTED, RECOVERY = PAUSED.replace("pause", "clock"), FINAL.replace("final", "recovery")
+NEEDLESS = SKIPPED.replace("no leader", f"n1 {ALREADY_LEADS}")
 TWO = Plan(clients=2)
 FAULTS = Plan(clients=2, faults=("pause", "kill"))
+PAUSES = Plan(faults=("pause",))
 NO_CONTENTION = "no two clients competed"
 
 
@@ -55,6 +58,17 @@ NO_CONTENTION = "no two clients competed"
         (CONTENDED + RECOVERY + SHIFTED, Plan(faults=("clock",)), {}, "no clock fault took effect"),
         (CONTENDED + SKIPPED, Plan(faults=("random",)), {}, "no random fault took effect: no leader"),
         (CONTENDED + SKIPPED + PAUSED, Plan(faults=("random",)), {}, None),
+        (CONTENDED + PAUSED.replace('"injected", "evidence": "state T"', '"inject"'), PAUSES, {}, "no pause fault"),
+        (CONTENDED + SKIPPED, PAUSES, {}, "no pause fault took effect: the run ended"),
+        (CONTENDED + RECOVERY + PAUSED, PAUSES, {}, None),
+        (SHIFTED + CONTENDED + RECOVERY + SHIFTED.replace("injected", "healed"), Plan(faults=("clock",)), {}, None),
+        (CONTENDED + NEEDLESS, Plan(faults=("kill",), scripted=True), {}, None),
+        (CONTENDED + NEEDLESS, Plan(faults=("kill",)), {}, "no kill fault"),
+        (CONTENDED + SKIPPED, Plan(faults=("kill",), scripted=True), {}, "no kill fault"),
+        (GRANT + FINAL, Plan(scripted=True), {}, None),
+        (GRANT + "0 release a 1\n0 info", Plan(scripted=True), {}, "no lock was released"),
+        (FINAL.replace("final", "main") + CONTENDED, TWO, {}, None),
+        (FINAL.replace("phase", "note") + CONTENDED, TWO, {}, None),
     ],
     ids=lambda value: "history" if isinstance(value, str) and "\n" in value else None,
 )
@@ -67,6 +81,32 @@ def test_both_engines_apply_the_floor(tmp_path, text, plan, minimums, cause):
     assert results.exit_code == (0 if cause is None else 3)
     assert [line[: len(cause)] for line in results.below_floor] == ([] if cause is None else [cause])
     assert {**results.to_dict(), "seconds": 0} == {**columns.to_dict(), "seconds": 0}
+
+
+@pytest.mark.parametrize(
+    ("text", "lease", "counts"),
+    [
+        (CONTENDED, "ends", (1, 1, 1)),
+        (GRANT + "0 release a 1\n0 fail stepped down\n", "ends", (1, 1, 0)),
+        (GRANT + "@ 3\n" + REFUSED, "ends", (1, 0, 0)),
+        (GRANT + "@ 3\n" + REFUSED, "session", (1, 0, 1)),
+        ("0 acquire a lease_ms=null\n0 ok 1\n@ 3\n" + REFUSED, "ends", (1, 0, 1)),
+        ("0 acquire a\n@ 3\n" + REFUSED, "ends", (0, 0, 1)),
+        ("0 inspect a\n0 ok null\n" + NEXT, "ends", (1, 1, 0)),
+        (REFUSED + GRANT, "ends", (1, 0, 0)),
+        (GRANT + "1 acquire a\n1 info\n", "ends", (1, 0, 1)),
+    ],
+)
+def test_what_counts_as_a_grant_a_release_and_contention(text, lease, counts):
+    found = checker.check(script.events(text), ["fencing"], Options(plan=TWO, promises=Promises(lease=lease))).coverage
+    assert (found["grants"], found["releases"], found["contended"]) == counts
+
+
+@pytest.mark.parametrize(("text", "missed"), [("", (story.DEMAND, None)), (SKIPPED, ("fault_kinds", "kill"))])
+def test_a_story_that_did_not_happen_explains_the_rest_unless_its_fault_was_skipped(monkeypatch, text, missed):
+    monkeypatch.setattr(story, "not_happened", lambda _: "step 2 was not reached")
+    [finding] = checker.check(script.events(RAISES + text), options=Options(plan=FAULTS)).claims["coverage"].findings
+    assert (finding.data["demand"], finding.data.get("fault")) == missed
 
 
 def test_a_violation_outranks_a_missed_floor():

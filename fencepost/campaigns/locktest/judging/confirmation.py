@@ -96,7 +96,7 @@ def _persists(log: RunLog, cause: Cause) -> bool:
 
 def _recurs(log: RunLog, cause: Cause, unclear: Collection[Run]) -> bool:
     """Return whether two runs show the symptom of a cause. Any cases count, as a race rarely recurs in one case."""
-    shown = [run.symptoms for run in log.runs if run.causes and run not in unclear]
+    shown = [run.symptoms for run in log.runs if run not in unclear]
     own = {of_run[cause] for of_run in shown if cause in of_run}
     return any(sum(symptom in of_run.values() for of_run in shown) > 1 for symptom in own)
 
@@ -158,7 +158,7 @@ def passed_alone(log: RunLog, name: str) -> bool:
     """Return whether a case has run on a server of its own, and always passed there."""
     runs = log.of(name)
     alone = [run for run in runs if run.confirms is not None]
-    if not alone or any(run.causes for run in alone):
+    if any(run.causes for run in alone):
         return False
     if any(run.attempt.state in (State.HELD, State.NOT_PROMISED) for run in alone):
         return True
@@ -216,8 +216,7 @@ def _failures_with_forks(log: RunLog, name: str) -> int:
 
 def cases_interfere(log: RunLog) -> bool:
     """Return whether cases on one server disturb one another, as the case that provokes this has shown."""
-    provoked = (run for run in log.of(BESIDE_OTHERS) if run.confirms is None)
-    unsafe = any(cause.safety for run in provoked for cause in run.causes)
+    unsafe = any(cause.safety for run in log.of(BESIDE_OTHERS) for cause in run.causes)
     return unsafe and passed_alone(log, BESIDE_OTHERS)
 
 
