@@ -47,5 +47,5 @@ def _without_quorum(cuts: Sequence[tuple[str, str]], nodes: int) -> set[str]:
 
 def _clash(key: KeyCalls, grant: Operation, call: Operation) -> bool:
     """Return whether the grant was held during the call."""
-    hold = key.holds.get(grant.index)
-    return hold is not None and grant.last_time < call.last_time and call.invoke.time < hold.over(hold.asked)[0]
+    hold = key.holds[grant.index]
+    return grant.last_time < call.last_time and call.invoke.time < hold.over(hold.asked)[0]

@@ -38,7 +38,7 @@ class KeyRules:
     def chances(self, rule: Promise) -> Iterator[Operation]:
         """Yield a call for each grant that had a chance to break one of the rules in `FINDERS`."""
         for grant in self._key.grants:
-            if grant.index in self._key.holds and (call := FINDERS[rule](self, grant)) is not None:
+            if (call := FINDERS[rule](self, grant)) is not None:
                 yield call
 
     def exclusion(self, grant: Operation) -> Operation | None:

@@ -85,7 +85,7 @@ class Additions:
         forks = all(scenario.test.fork for scenario in scenarios if scenario.test)
         spec = LockTestSpec(lease_ms=lease_ms(scenarios), fork=forks, promises=tuple(promises))
 
-        def run(_: SuiteEntry) -> Outcome:
+        def run(_entry: SuiteEntry) -> Outcome:
             test = test_of_lock(base, spec, f"{PREFIX}-{Path(str(base.library)).name}")
             tolerance = Tolerance(safety_only=self.only_safety)
             _, outcome = locktest.run(

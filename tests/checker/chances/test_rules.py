@@ -8,7 +8,7 @@ from checker.chances import promise_counts
 from checker.promise_list import Promise, rules_of, survivals_of
 from checker.promises import EVERYTHING
 from fencepost.results import no_chance
-from tests.checker.claims.timed_lines import LEADER, acquire, apart, check, fault, release
+from tests.checker.claims.timed_lines import LEADER, acquire, apart, check, elected, fault, release
 
 
 def refusal(at, process=3):
@@ -26,6 +26,7 @@ def counts(lines, nodes=1, claim="mutual-exclusion", **promises):
 HELD = acquire(1, 1)
 TAKEN_OVER = HELD + acquire(10, 2)
 RELEASED = HELD + release(2, 1)
+UNTIMED = [(1, "1 acquire a lease_ms=null"), (1.1, "1 ok")]
 LATE = "fail not-held"
 #: For each rule, a history with one chance, and then those that just miss it.
 RULES = {
@@ -35,11 +36,12 @@ RULES = {
         HELD + refusal(7),
         HELD + refusal(9.5),
         HELD + renew(5) + refusal(8),
-        [(1, "1 acquire a"), (1.1, "1 ok"), *refusal(8)],
+        UNTIMED + refusal(8),
     ],
     Promise.RENEWAL: [
         HELD + renew(5) + refusal(12),
         HELD + renew(5) + refusal(10),
+        [*UNTIMED, (5, "1 renew a lease_ms=null"), (5.1, "1 ok"), *refusal(12)],
         HELD + renew(1.5) + refusal(8.5),
         HELD + renew(5, answer="info timeout") + refusal(12),
     ],
@@ -89,6 +91,26 @@ def test_the_wrong_answer_to_a_chance_is_reported(rule):
     assert counts(lines, claim="available")[rule] == 0
 
 
+@pytest.mark.parametrize(
+    ("rule", "lines", "chances"),
+    [
+        (Promise.RENEWAL, HELD + renew(5) + renew(11, answer="fail no-leader") + refusal(12), 1),
+        (Promise.RELEASE, UNTIMED + release(2, 1) + acquire(30, 2), 1),
+        (Promise.LATE_RELEASE, TAKEN_OVER + release(11, 1) + refusal(12), 1),
+        (Promise.LATE_RELEASE, TAKEN_OVER + renew(11, 1, LATE) + refusal(12), 0),
+    ],
+)
+def test_variants_of_a_chance(rule, lines, chances):
+    assert counts(lines)[rule] == chances
+
+
+@pytest.mark.parametrize("faults", [[], fault("pause", "n1", 3, 4)])
+def test_tokens_and_releases_need_no_check_of_exclusion(faults):
+    lines = [*acquire(1, 1, "ok 1"), (2, "1 release a 1"), (2.1, "1 ok"), *faults, *acquire(5, 2, "ok 2")]
+    found = counts(lines, claim="fencing", tokens="per-key")
+    assert found[Promise.TOKENS] == found[Promise.RELEASE] == 1
+
+
 def test_the_death_of_a_holder_is_no_release():
     assert counts(TAKEN_OVER + release(2, 1, "info killed"))[Promise.EXPIRY] == 1
 
@@ -113,8 +135,9 @@ def test_a_lock_that_is_kept_alive_must_outlast_its_term(promises, term_s):
 def test_a_spare_permit_or_a_second_reader_shows_no_release():
     assert counts(RELEASED + acquire(3, 2), claim="permits", permits=2)[Promise.RELEASE] == 0
     assert counts(RELEASED + acquire(3, 2) + acquire(4, 3), claim="permits", permits=2)[Promise.RELEASE] == 1
-    reading = [(at, line + " shared=true" * ("acquire" in line)) for at, line in RELEASED + acquire(3, 2)]
-    assert counts(reading, claim="read-write", shared=True)[Promise.RELEASE] == 0
+    for readers, chances in (("acquire", 0), ("1 acquire", 1), ("2 acquire", 1)):
+        lines = [(at, line + " shared=true" * (readers in line)) for at, line in RELEASED + acquire(3, 2)]
+        assert counts(lines, claim="read-write", shared=True)[Promise.RELEASE] == chances
 
 
 def split(node="n2", others="n1 n3", kind="partition"):
@@ -124,6 +147,10 @@ def split(node="n2", others="n1 n3", kind="partition"):
 DENIED = acquire(5, 2, "info timeout")
 MINORITIES = {
     "both sides are asked": ([LEADER, *split(), *acquire(4, 1), *DENIED], 1),
+    "with a new leader": ([LEADER, *split(), elected(3.5, "n1"), *acquire(4, 1), *DENIED], 1),
+    "granted through the minority": ([LEADER, *split(), *acquire(4, 2), *DENIED], 0),
+    "redirected": ([LEADER, *split(), *acquire(4, 1), *acquire(5, 2, took=2), *release(6, 1)], 0),
+    "only a release": ([LEADER, *acquire(0.1, 2, lease_s=1), *split(), *acquire(4, 1), *release(5, 2, LATE)], 0),
     "without a leader": ([*split(), *acquire(4, 1), *DENIED], 1),
     "a follower": ([LEADER, *split("n3", "n1 n2"), *acquire(4, 1), *acquire(5, 3, "info timeout")], 0),
     "a lock that it knew of": ([LEADER, *split(), *HELD, *DENIED], 0),
