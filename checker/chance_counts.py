@@ -9,14 +9,10 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from checker.faults.traits import Row, traits
-from checker.promise_list import Promise
-
 #: The guarantees, in the order of a table's columns.
 ONE_HOLDER, TOKENS, LOST_LOCK = GUARANTEES = "one holder", "tokens grow", "loss noticed"
 #: Counted beside the kinds of fault. `NO_FAULT` is a history without any, and `ANY` has each call of the others once.
 FAILOVER, FULL_CRASH, NO_FAULT, ANY = "failover", "crash of all nodes", "no fault", "any"
-_ROWS = {NO_FAULT: Row.NO_FAULT, FAILOVER: Row.FAILOVERS, FULL_CRASH: Row.FULL_CRASHES}
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,17 +85,6 @@ def total(counts: Iterable[Chances]) -> dict[str, FaultCounts]:
         for kind, fault in chances.items():
             sums[kind] = sums.get(kind, FaultCounts()) + fault
     return dict(sorted(sums.items()))
-
-
-def row_of(kind: str) -> Row:
-    """Return the row of a kind of fault, or of another event across which chances are counted."""
-    return _ROWS.get(kind, traits(kind).row)
-
-
-def of_promises(chances: Chances) -> dict[Promise, int]:
-    """Return all that the lock promises, each with its chances. It is empty if they were not counted."""
-    counts = sum(chances.values(), FaultCounts()).promises
-    return {promise: counts[promise.key] for promise in Promise if promise.key in counts}
 
 
 def of_exclusion(chances: Chances, kind: str = ANY) -> Count:

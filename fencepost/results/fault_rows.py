@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from checker import chance_counts
 from checker.chance_counts import ANY, Chances, FaultCounts
+from checker.chances import promise_list
 from checker.faults.traits import Row
 
 NO_FAULT, FAILOVERS = Row.NO_FAULT.value, Row.FAILOVERS.value
@@ -16,7 +17,7 @@ _LABELS = {Row.REQUESTS.value: "client connections", "lock kept alive": "a lock 
 
 
 def row_of(kind: str) -> str:
-    return chance_counts.row_of(kind).value
+    return promise_list.row_of(kind).value
 
 
 def row_label(name: str) -> str:

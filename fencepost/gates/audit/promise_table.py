@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any
 
 from checker import CATALOG
-from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, FaultCounts, of_promises, total
-from checker.promise_list import Promise
+from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, FaultCounts, total
+from checker.chances.promise_list import Promise, of_promises
 from checker.verdict import EXIT_UNKNOWN
 from cluster.plurals import counted
 from fencepost.basics import vocabulary

@@ -16,7 +16,8 @@ import msgspec
 import checker
 from checker import verifier
 from checker.certificates.write import seal
-from checker.chance_counts import of_exclusion, of_promises
+from checker.chance_counts import of_exclusion
+from checker.chances.promise_list import of_promises
 from checker.claims import availability
 from checker.faults.exemptions import STARVATION
 from checker.history import HistoryError

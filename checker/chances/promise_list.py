@@ -1,6 +1,6 @@
 """The list of what a lock promises: its rules, and the faults that it survives.
 
-`checker.chances` counts the chances of each item in a history. Every "Not tested" line about a promise, the table of
+`promise_counts` counts the chances of each item in a history. Every "Not tested" line about a promise, the table of
 an audit, and the cases that an audit adds all follow from those counts.
 """
 
@@ -9,8 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from enum import Enum
 
-from checker.faults.traits import Row
+from checker.chance_counts import FAILOVER, FULL_CRASH, NO_FAULT, Chances, FaultCounts
+from checker.faults.traits import Row, traits
 from checker.promises import Promises
+
+_ROWS = {NO_FAULT: Row.NO_FAULT, FAILOVER: Row.FAILOVERS, FULL_CRASH: Row.FULL_CRASHES}
 
 
 class Promise(Enum):
@@ -93,3 +96,14 @@ def survivals_of(promises: Promises, *, nodes: int, has_leader: bool) -> Iterato
         yield Promise.FAILOVERS
     if promises.clock == "monotonic":
         yield Promise.CLOCKS
+
+
+def row_of(kind: str) -> Row:
+    """Return the row of a kind of fault, or of another event across which chances are counted."""
+    return _ROWS.get(kind, traits(kind).row)
+
+
+def of_promises(chances: Chances) -> dict[Promise, int]:
+    """Return all that the lock promises, each with its chances. It is empty if they were not counted."""
+    counts = sum(chances.values(), FaultCounts()).promises
+    return {promise: counts[promise.key] for promise in Promise if promise.key in counts}
