@@ -30,6 +30,7 @@ from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 if TYPE_CHECKING:
     import networkx as nx
 
+    from checker.excuses import Excuses
     from checker.faults.exemptions import Exemptions
 
 _CHECKS = {claim.name: claim.check for claim in CATALOG.values()}
@@ -37,8 +38,8 @@ _CHECKS = {claim.name: claim.check for claim in CATALOG.values()}
 #: Every claim that can be checked.
 CLAIMS = tuple(_CHECKS)
 
-#: The safety claims, which need no nemesis events. They are checked by default, together with `told` if a holder
-#: asked whether it had lost its lock.
+#: The safety claims, which need no nemesis events. They are checked by default, together with those that a history
+#: implies, such as `told` if a holder asked whether it had lost its lock.
 DEFAULT_CLAIMS: tuple[str, ...] = FOR_HISTORIES
 
 #: Claims that are never `invalid`, whatever the service does.
@@ -58,17 +59,10 @@ def check(
     """
     from checker import run_ending, run_warnings
     from checker.chances import counting, verdicts
-    from checker.claims import (
-        coverage_floor,
-        node_exits,
-        release_answers,
-        replica_digests,
-        unexpected_exceptions,
-    )
+    from checker.claims import coverage_floor
     from checker.excuses import Excuses
     from checker.faults import unseen_syncs
     from checker.faults.disturbed_time import DisturbedTime
-    from checker.service.judge import with_outages
 
     started = time.perf_counter()
     options = options or Options()
@@ -89,20 +83,7 @@ def check(
         narrator = FindingBuilder(timeline, sys.maxsize if lists_all else FINDINGS_MAX)
         disturbed = DisturbedTime(exemptions, history.operations, options.round_trips, under_load=options.across_keys)
         case = Case(history, settled, timeline, narrator, options, promises, found, exemptions, disturbed, wanted)
-        bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]
-        results = {}
-        for claim in wanted:
-            if (reason := CATALOG[claim].missing(promises)) is not None:
-                results[claim] = _not_promised(claim, reason)
-            elif bare and claim in BY_TOKENS:
-                results[claim] = _token_missing(claim, bare, case.narrator, promised=options.promises is not None)
-            elif lists_all and claim != COVERAGE:
-                results[claim] = excuses.apply(_CHECKS[claim](case))
-            else:
-                results[claim] = _CHECKS[claim](case)
-        results = with_outages(results, case)
-        for claim in results.keys() - {COVERAGE} if lists_all else ():
-            results[claim] = replace(results[claim], findings=shortened(results[claim].findings))
+        results = _decided(case, excuses if lists_all else None)
         if settles(options) and "linearizable" in results:
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
@@ -111,23 +92,52 @@ def check(
             counter = counting.Counting(history.operations, history.events, wanted, options, exemptions, excuses)
             chances = counter.by_fault()
         results = verdicts.applied(unseen_syncs.marked(results, timeline), chances, promises, is_run=bool(options.plan))
-        warnings = (*history.warnings, *_exempted_overlaps(results, promises))
-        warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
-        warnings += (*release_answers.warnings(release_answers.contradicted(results), promises),)
-        if node_exits.CLAIM in wanted:
-            warnings += (*node_exits.notes(history.events, timeline, options.recovery_s_max),)
-        if replica_digests.CLAIM in wanted and options.evidence is None:
-            warnings += (*replica_digests.warnings(history.events),)
+        warnings = (*history.warnings, *_warnings(results, case))
         if options.plan is not None:
             results = run_ending.applied(results, case)
-            warnings += (*run_warnings.skipped(history.events), *run_warnings.exceptions(history.operations))
-            warnings += (*run_warnings.hangs(history.operations), *run_warnings.overload(timeline))
+            warnings += run_warnings.of_run(history.events, history.operations, timeline)
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
     for operation in history.operations:
         outcomes[operation.outcome] += 1
     seconds = time.perf_counter() - started
     checked = Results(results, outcomes, found, round(seconds, 6), warnings, chances=chances)
     return _with_vacuity_warnings(checked, options)
+
+
+def _decided(case: Case, excuses: Excuses | None) -> dict[str, ClaimResult]:
+    """Return the result of each wanted claim. With `excuses`, the claims list all their findings for those to sift."""
+    from checker.service.judge import with_outages
+
+    without_token = [grant for grant in granted(case.history) if grant.token is None]
+    results = {}
+    for claim in case.wanted:
+        if (reason := CATALOG[claim].missing(case.promises)) is not None:
+            results[claim] = _not_promised(claim, reason)
+        elif without_token and claim in BY_TOKENS:
+            promised = case.options.promises is not None
+            results[claim] = _token_missing(claim, without_token, case.narrator, promised=promised)
+        elif excuses is not None and claim != COVERAGE:
+            results[claim] = excuses.apply(_CHECKS[claim](case))
+        else:
+            results[claim] = _CHECKS[claim](case)
+    results = with_outages(results, case)
+    if excuses is not None:
+        for claim in results.keys() - {COVERAGE}:
+            results[claim] = replace(results[claim], findings=shortened(results[claim].findings))
+    return results
+
+
+def _warnings(results: Mapping[str, ClaimResult], case: Case) -> Iterator[str]:
+    """Yield what the claims have noticed, but not counted as a violation."""
+    from checker.claims import node_exits, release_answers, replica_digests, unexpected_exceptions
+
+    yield from _exempted_overlaps(results, case.promises)
+    yield from unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM))
+    yield from release_answers.warnings(release_answers.contradicted(results), case.promises)
+    if node_exits.CLAIM in case.wanted:
+        yield from node_exits.notes(case.history.events, case.timeline, case.options.recovery_s_max)
+    if replica_digests.CLAIM in case.wanted and case.options.evidence is None:
+        yield from replica_digests.warnings(case.history.events)
 
 
 def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: Options) -> Exemptions:

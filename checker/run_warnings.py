@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from checker import story
 from checker.bounds import HUNG_NS
@@ -23,6 +23,11 @@ ERROR_LENGTH_MAX = 200
 
 _NOT_WAITED_FOR = (Reason.NO_ANSWER, Reason.ABANDONED)
 _ABOUT_EXCEPTIONS = re.compile(r"\w+ raised .* \([\d,]+ times?\)|the library raised .* of other kinds")
+
+
+def of_run(events: Iterable[Event], operations: Sequence[Operation], timeline: Timeline) -> tuple[str, ...]:
+    """Return all warnings about a run. `operations` may lack those that succeeded or were refused."""
+    return *skipped(events), *exceptions(operations), *hangs(operations), *overload(timeline)
 
 
 def skipped_faults(events: Iterable[Event]) -> list[tuple[str, str, str]]:

@@ -13,7 +13,7 @@ from checker.claims.claim import AuditColumn, Case, ClaimRecord, Family, Publish
 from checker.faults.known_limits import Symptom
 from checker.faults.threats import SLEEPING_WAITER
 from checker.history import Event
-from checker.operations import LOST
+from checker.operations import LOST, SHARED
 from checker.options import Options
 from checker.promises import Promises
 from checker.verdict import COVERAGE, ClaimResult
@@ -72,6 +72,11 @@ MEANING_WITHOUT_LEASE = ("Until the holder releases the lock, no other client ma
 def _holder_asked(events: Sequence[Event], _options: Options, selected: Collection[str]) -> bool:
     """Return whether a holder asked if it had lost its lock, unless the caller has narrowed the default checks."""
     return set(FOR_HISTORIES) <= set(selected) and any(event.f == LOST for event in events)
+
+
+def _has_readers(events: Sequence[Event], _options: Options, selected: Collection[str]) -> bool:
+    """Return whether the default checks meet a read-write lock, whose writers none of them would judge."""
+    return set(FOR_HISTORIES) <= set(selected) and any((event.value or {}).get(SHARED) is True for event in events)
 
 
 def _process_exited(events: Sequence[Event], _options: Options, _selected: Collection[str]) -> bool:
@@ -194,7 +199,7 @@ _RECORDS = (
         name="read-write",
         check=lambda case: claims.read_write.check(case.settled.history, case.narrator, case.exemptions),
         severity=Severity.SAFETY, family=Family.EXCLUSION, subject=Subject.LOCK, rank=3,
-        for_histories=False, for_libraries=True, implied=None, at_once=True,
+        for_histories=False, for_libraries=True, implied=_has_readers, at_once=True,
         one_holder=False, by_tokens=False, by_clocks=True,
         unless=lambda promises: None if promises.shared else "the lock is not a read-write lock",
         symptoms={None: Symptom.LOST_GRANT}, unprovable=NOT_COVERED,

@@ -40,12 +40,14 @@ from checker.columns.table import (
     RENEW,
     STALE,
     WRITE,
+    Codes,
     Columns,
     Ints,
     Mask,
     UnsupportedHistoryError,
 )
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults import unseen_syncs
 from checker.faults.clock_shifts import declared_shifts
 from checker.grouping import grouped
 from checker.lock import cross_grant_constraints as together
@@ -65,26 +67,9 @@ TASKS_PER_PROCESS = 4
 def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int = 1) -> Results:
     """Check the `wanted` claims, which must be in `COLUMN_CLAIMS`, using `jobs` processes."""
     timeline = Timeline.of(columns.others)
-    if implied(columns.others, options, wanted):
-        raise UnsupportedHistoryError("the history implies further checks")
-    if options.promises is not None and any(declared_shifts(timeline, options.promises)):
-        raise UnsupportedHistoryError("a clock jump is a known limit of the lock")
-    if recovery.CLAIM in wanted and (options.across_keys or options.must_serve or any(waits.recorded(columns.others))):
-        raise UnsupportedHistoryError("the run waited for service")
-    if recovery.CLAIM in wanted and any(map(waits.is_unmet_need, columns.others)):
-        raise UnsupportedHistoryError("a step waited for service")
-    if recovery.CLAIM in wanted and timeline.final is not None:
-        unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
-        if unserved.any():
-            raise UnsupportedHistoryError("an acquire of the final phase did not succeed")
-    if options.plan is not None and timeline.ready:
-        served = (columns.index > (timeline.final or OPEN)) & (columns.f == ACQUIRE) & (columns.outcome == OK)
-        if not served.any():
-            raise UnsupportedHistoryError("no acquire of the final phase succeeded")
-    if why_cut_short(columns.others):
-        raise UnsupportedHistoryError("the run was cut short")
-    if recovery.CLAIM in wanted and may_have_outage(columns, timeline.clients, options):
-        raise UnsupportedHistoryError("unsuccessful calls may be an outage")
+    _require_plain_history(columns, timeline, wanted, options)
+    if recovery.CLAIM in wanted:
+        _require_steady_service(columns, timeline, options)
     narrator = FindingBuilder(timeline)
     found = coverage.measured(
         operations=int((columns.outcome != INFO).sum()),
@@ -117,9 +102,41 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
     }
     warnings = columns.warnings
     if options.plan is not None:
-        unexplained = np.flatnonzero((columns.outcome != OK) & (columns.error == 0))
-        warnings += (*run_warnings.skipped(columns.others), *run_warnings.exceptions(columns.operations(unexplained)))
-    return Results(claims, outcomes, found, 0.0, warnings)
+        unexplained = columns.operations(np.flatnonzero((columns.outcome != OK) & (columns.error == 0)))
+        warnings += run_warnings.of_run(columns.others, unexplained, timeline)
+    return Results(unseen_syncs.marked(claims, timeline), outcomes, found, 0.0, warnings)
+
+
+def _require_plain_history(columns: Columns, timeline: Timeline, wanted: Sequence[str], options: Options) -> None:
+    """Raise UnsupportedHistoryError if a further check, an exemption or a rule of `checker.run_ending` may apply."""
+    if implied(columns.others, options, wanted):
+        raise UnsupportedHistoryError("the history implies further checks")
+    if options.promises is not None and any(declared_shifts(timeline, options.promises)):
+        raise UnsupportedHistoryError("a clock jump is a known limit of the lock")
+    if why_cut_short(columns.others):
+        raise UnsupportedHistoryError("the run was cut short")
+    final = _final_acquires(columns, timeline)
+    has_ending = len(final) > 0 or len(timeline.ready) > 0
+    if options.plan is not None and has_ending and OK not in final:
+        raise UnsupportedHistoryError("no acquire of the final phase succeeded")
+
+
+def _require_steady_service(columns: Columns, timeline: Timeline, options: Options) -> None:
+    """Raise UnsupportedHistoryError if `recovery` may depend on more than the readiness probe."""
+    if options.across_keys or options.must_serve or any(waits.recorded(columns.others)):
+        raise UnsupportedHistoryError("the run waited for service")
+    if any(map(waits.is_unmet_need, columns.others)):
+        raise UnsupportedHistoryError("a step waited for service")
+    if np.any(_final_acquires(columns, timeline) != OK):
+        raise UnsupportedHistoryError("an acquire of the final phase did not succeed")
+    if may_have_outage(columns, timeline.clients, options):
+        raise UnsupportedHistoryError("unsuccessful calls may be an outage")
+
+
+def _final_acquires(columns: Columns, timeline: Timeline) -> Codes:
+    """Return the outcome of each acquire of the final phase."""
+    is_final: Mask = (columns.index > (timeline.final or OPEN)) & (columns.f == ACQUIRE)
+    return columns.outcome[is_final]
 
 
 def check_linearizable(

@@ -101,10 +101,11 @@ class _Value(msgspec.Struct, gc=False):
     token: int | None = _MISSING
     lease_ms: int | float | None = None
     guarded: Any = None
-    # Columns do not support lock objects or threads. Such a line fails to decode, and the Python engine takes over.
+    # Columns do not support lock objects, threads or readers. Such a line fails to decode, so they decline it.
     grant: None = None
     thread: None = None
     child: None = None
+    shared: None = None
 
 
 _NO_VALUE = _Value()

@@ -26,12 +26,14 @@ ALL = all_but("")
 AREAS = {
     "verdicts": {
         "checker/chances/verdicts.py": only("applied incomplete"),
-        "checker/check.py": only("check exemptions_of _token_missing settles _settled _wanted columns_suit"),
-        "checker/claims/catalog.py": only("implied _holder_asked _process_exited"),
+        "checker/check.py": only(
+            "check _decided _warnings exemptions_of _token_missing settles _settled _wanted columns_suit"
+        ),
+        "checker/claims/catalog.py": only("implied _holder_asked _has_readers _process_exited"),
         "checker/claims/coverage_floor.py": all_but("_most_frequent_error"),
         "checker/claims/fencing.py": all_but("finding"),
         "checker/claims/mutual_exclusion.py": only("check with_exemptions exceeded_clock_error add result"),
-        "checker/columns/claims.py": only("check"),
+        "checker/columns/claims.py": only("check _require_plain_history _require_steady_service"),
         "checker/excuses.py": ALL,
         "checker/faults/exemptions.py": ALL,
         "checker/run_ending.py": ALL,
