@@ -127,6 +127,8 @@ def _what_is_missing(outcome: Outcome, results: Results, bug: Reproduces) -> str
             continue
         if result is None:
             return f"the check {check} did not run"
+        if result.verdict is Verdict.UNKNOWN:  # another bug has given the run its verdict
+            return f"the check {check} had no verdict"
         if result.verdict is Verdict.NOT_PROMISED or (result.verdict in NEUTRAL and result.exempted):
             return f"a known limit exempts the whole run from the check '{vocabulary.check(check)}'"
     story = outcome.folder.history if outcome.scenario.workload.steps else None

@@ -371,6 +371,8 @@ class FindingReplays:
 
 def passed(replay: replays.Replay, open_findings: Sequence[TrackedBug] = ()) -> bool:
     """Return whether the replay has had enough clean runs, and they tell of a fix."""
+    if any(outcome.failure for outcome in replay.outcomes):  # the bug may be what broke that run
+        return False
     return replay.result is replays.Reproduction.NOT_REPRODUCED and _is_telling(replay, open_findings)
 
 
@@ -396,6 +398,8 @@ def _limits(replay: replays.Replay) -> list[str]:
 def _reason(replay: replays.Replay) -> str:
     if limits := _limits(replay):
         return f"now a known limit ({', '.join(limits)})"
+    if failure := next((outcome.failure for outcome in replay.outcomes if outcome.failure), None):
+        return f"Fencepost failed: {failure}"
     if replay.result is replays.Reproduction.DID_NOT_HAPPEN and not replay.conclusion:
         return replay.reason
     return f"its replay is {replay.describe()}"

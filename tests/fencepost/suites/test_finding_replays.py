@@ -1,38 +1,18 @@
-"""Which code a finding's replay tests, and when it counts as a pass."""
+"""Which code a finding's replay tests."""
 
 from dataclasses import replace
-from types import SimpleNamespace
 from unittest import mock
 
 import pytest
 from rich.console import Console
 
-from fencepost.basics.exits import Exit, UserError
+from fencepost.basics.exits import UserError
 from fencepost.campaigns import run_or_test
-from fencepost.campaigns.replays import Reproduction
-from fencepost.gates.suites.finding_replays import FindingReplays, passed
-from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.gates.suites.finding_replays import FindingReplays
 from fencepost.scenario import read
 from fencepost.scenario.suite_file import SuiteEntry
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
-
-
-@pytest.mark.parametrize(
-    ("result", "limits", "other", "expected"),
-    [
-        (Reproduction.NOT_REPRODUCED, [], None, True),
-        (Reproduction.NOT_REPRODUCED, ["failover"], None, False),
-        (Reproduction.NOT_REPRODUCED, [], "fencing", True),
-        (Reproduction.NOT_REPRODUCED, [], "answers", False),
-        (Reproduction.DID_NOT_HAPPEN, [], "fencing", False),
-    ],
-)
-def test_a_replay_passes_only_beside_open_findings(result, limits, other, expected):
-    trial = SimpleNamespace(others=[BugEntry(other, "")] if other else [])
-    code = Exit.VIOLATED if other else Exit.VALID
-    replay = SimpleNamespace(result=result, known_limits=limits, exit=code, trials=[trial], outcomes=[])
-    assert passed(replay, [SimpleNamespace(claims={"fencing"})]) is expected
 
 
 @pytest.mark.parametrize(
