@@ -141,7 +141,7 @@ def _early_ends(named: dict[str, Step | FaultSpec]) -> dict[str, tuple[str, ...]
     }
 
 
-def action(do: str, client: int | None, key: str, node: str | None, *, shared: bool = False) -> str:
+def action(do: str, client: int | str | None, key: str, node: str | None, *, shared: bool = False) -> str:
     """Return what a step does, as a clause."""
     if do == LEAD:
         return f"{node} is made the leader"

@@ -13,6 +13,7 @@ from fencepost.basics import command_hints
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.run_folder import RunFolder
 from fencepost.output import report
+from fencepost.runs.analysis import software
 from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import Scenario, keepers, story, suite_file
@@ -65,9 +66,9 @@ def run_info(outcome: Outcome) -> report.RunInfo:
     options = stored.diagnosis_options
     promises = options.promises
     leased = promises is None or promises.lease != "never"
-    subject = outcome.folder.subject()
+    tested = software.tested(outcome.folder)
     facts = {
-        **({} if subject is None else {"code under test": subject.label}),
+        **({"code under test": tested} if tested else {}),
         **({} if scenario.library is None else {"library": scenario.library}),
         "system": scenario.system + (f", mutant {scenario.mutant}" if scenario.mutant else ""),
         "place": scenario.place,

@@ -52,9 +52,11 @@ def _rows(round: story.Round, cluster: Cluster, wire: Sequence[Record]) -> Itera
             call = by_end.get(value.get("call", -1))
             node = value["node"] if call is None else _answering_node(call, value, cluster, exchanges)
             shared = call is not None and is_shared(call)
-            named = labels.get(node, node)
-            what = story_order.action(value["do"], value.get("client"), value.get("key", ""), named, shared=shared)
-            yield event.time, value["name"], what, _result(value, call and call.completion)
+            named, client = labels.get(node, node), value.get("client")
+            if node is None and call is not None and (given := cluster.contact(call)):
+                client = f"{client} of {labels.get(given, given)}"
+            what = story_order.action(value["do"], client, value.get("key", ""), named, shared=shared)
+            yield event.time, value["name"], what, _result(value, call.completion if call else None)
         elif (name := round.names.get(value.get("fault", ""))) and (what := _fault(event.f, value, labels)):
             yield event.time, name, what, ""
 

@@ -97,7 +97,8 @@ def test_a_step_names_only_a_node_that_got_its_call(connects_to, observed, asked
     run = story(cluster_histories.grant(1, 1), (2, f"nemesis step {json.dumps(step | {'observed': observed})}"))
     wire = [Record(index, 998_000_000, "request", "client-1", node, 1, "SET") for index, node in enumerate(asked)]
     (line,) = step_table.lines(run.events, Promises(connects_to=connects_to), wire)
-    assert [node for node in cluster_histories.NODES if node in line] == named
+    assert [node for node in cluster_histories.NODES if f"through {node}" in line] == named
+    assert ("client 1 of n1" in line) == (not named)
 
 
 @pytest.mark.parametrize("kind", ["partition", "delay"])
@@ -116,6 +117,12 @@ def test_a_fault_of_a_client_s_links_is_not_told_as_one_of_the_servers(kind, cli
     )
     assert [text.index(clients[-1]) < text.index("n1") for text in texts] == [True] * 3
     assert cluster.hit_by(fault, ["n1", "n2", *clients]) == clients
+
+
+@pytest.mark.parametrize("connect", ["accepted", "fails", None])
+def test_a_disconnect_says_if_its_client_could_still_connect(connect):
+    cluster = Cluster(history(cluster_histories.fault("client-disconnect", "client-0", 1, connect=connect)), None)
+    assert bool(wording.size(cluster.timeline.faults[0], cluster)) == (connect == "accepted")
 
 
 @pytest.mark.parametrize("clause", [", and was told that it still held it", ", although its grant was still in force"])

@@ -44,6 +44,8 @@ def size(fault: Fault, cluster: Cluster) -> str:
     """Return the settings that say how strong a fault was, such as " (delay 200 ms)"; nothing if it has none."""
     details = cluster.timeline.details.get(fault.id, {})
     parts = [f"{name.removesuffix('_ms')} {_amount(name, details[name])}" for name in _SIZES if details.get(name)]
+    if details.get("connect") == "accepted":
+        parts.append("new connections are accepted")
     return f" ({', '.join(parts)})" if parts else ""
 
 

@@ -254,6 +254,7 @@ CLAUSES = {
     f"(?:links of )?{{nodes}} (?:was|were) ({'|'.join(_KINDS)})": _hit,
     "{nodes} (?:was|were) hit by the fault ([a-z-]+)": _hit,
     r"\((\w+)\)": that(lambda run, fault, change: run.detail(fault).get("change") == change),
+    r"\(new connections are accepted\)": that(lambda run, fault: run.detail(fault).get("connect") == "accepted"),
     rf"\({SIZE}\)": that(has_size),
     r"(?:after the )?([a-z-]+) between (client-\d+(?:, client-\d+)*) and {nodes}": _of_clients,
     "a partition separated {nodes} (from) {nodes}": _cut,
