@@ -15,7 +15,7 @@ CASES: Mapping[Promise, tuple[str, ...]] = {
     Promise.EXPIRY: ("acquire-expired", "holder-killed", "contend-expired"),
     Promise.RENEWAL: ("renew", "renewals", "long-renewal"),
     Promise.RELEASE: ("release", "acquire-released"),
-    Promise.WAITING: ("wait", "give-up", "contend-waiting", "queue-gives-up"),
+    Promise.WAITING: ("wait", "give-up", "contend-waiting"),
     Promise.LATE_RELEASE: ("late-release", "at-expiry.release", "holder-paused"),
     Promise.LATE_RENEWAL: ("late-renew", "at-expiry.renew", "holder-paused"),
     Promise.OLD_EXPIRY: ("at-expiry.reacquire",),

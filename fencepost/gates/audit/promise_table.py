@@ -48,7 +48,7 @@ class Source:
     is_case: bool = False
 
     def breaks(self, promise: Promise) -> bool:
-        guarantees = [CATALOG[claim].chances or "" for claim in self.violated if claim in CATALOG]
+        guarantees = [CATALOG[claim].chances or "" for claim in CATALOG.keys() & self.violated]
         is_its_test = self.is_case and promise_cases.covers([promise], self.name)
         return is_its_test or promise in map(_OF_GUARANTEE.get, guarantees)
 
