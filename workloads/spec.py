@@ -130,6 +130,8 @@ class WorkloadSpec:
     #: How many further clients hold locks across the faults. None: as `fencepost.scenario.keepers` decides, which a
     #: written scenario then states.
     keepers: int | None = field(default=0, compare=False)
+    #: Whether the clients try each rule of a lock before the load; see `fencepost.scenario.relay`.
+    rules: bool = field(default=False, compare=False)
 
     def background(self) -> WorkloadSpec:
         """Return the workload of the `load` clients. Their keys differ from those of the steps."""

@@ -12,7 +12,7 @@ from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.terminal_escaping import indented
 from fencepost.runs.analysis import analysis
-from fencepost.scenario import Scenario, adapters, fault_plan, keepers, story, story_order
+from fencepost.scenario import Scenario, adapters, fault_plan, keepers, relay, story, story_order
 from nemesis.schedule import PlannedFault
 
 #: A long run has hundreds of planned faults, so only the first are printed.
@@ -28,6 +28,8 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
         load = f"{counted(len(workload.steps), 'step')}, lease {workload.lease_ms / 1000:g}s"
     if count := keepers.count(scenario):
         load += f"; {count} keepers test locks held across faults"
+    if relay.plan(scenario):
+        load += "; first each rule of a lock is tried"
     system = "your service" if scenario.system == GENERIC else scenario.system
     lines = [
         ("seed", str(scenario.seed)),

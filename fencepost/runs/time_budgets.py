@@ -11,10 +11,10 @@ from cluster.places.base import Place
 from cluster.readiness import Readiness, await_ready
 from fencepost.runs import final_phase
 from fencepost.runs.overtime import OVERTIME_S_MAX
-from fencepost.scenario import Scenario, story
+from fencepost.scenario import Scenario, relay, story
 from fencepost.scenario.model import RECOVER_QUORUM, RECOVERY_NS
 from nemesis.overtime import OVERTIME_NS_MAX
-from workloads import kinds
+from workloads import kinds, lock_relay
 from workloads.keepers import CONCLUSION_NS
 
 START_BUDGET_S = 30.0
@@ -103,6 +103,8 @@ def budget_s(scenario: Scenario) -> float:
     phases = LIBRARY_BUDGET_S + ready_budget_s(scenario) + HEAL_BUDGET_S + COUNTERS_BUDGET_S
     phases += first_grant_budget_s(scenario) + recovery_budget_s(scenario)
     phases += CONCLUSION_NS / 1e9 + SLACK_S
+    if plan := relay.plan(scenario):
+        phases += lock_relay.ROUNDS_MAX * plan.round_ns_max / 1e9 + SLACK_S
     if scenario.recovery == RECOVER_QUORUM:
         phases += recovery_budget_s(scenario) + SLACK_S
     return place + phases + main_budget_s(scenario) + final_budget_s(scenario) + 3 * DRAIN_S + 6 * SLACK_S

@@ -1,4 +1,4 @@
-"""Runs the phases that are recorded in the history: main, recovery and final."""
+"""Runs the phases that are recorded in the history: rules, main, recovery and final."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import Capability, EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
-from fencepost.runs import early_end, final_phase, place_health, quorum_recovery, step_triggers
+from fencepost.runs import early_end, final_phase, place_health, quorum_recovery, relay_phase, step_triggers
 from fencepost.runs.interrupts import STORY_WAS_PLAYED, TIME_WAS_UP, Interrupts
 from fencepost.runs.overtime import Overtime
 from fencepost.runs.service_under_test import Service
@@ -41,7 +41,7 @@ from fencepost.runs.time_budgets import (
 from fencepost.runs.walk_driver import WalkDriver
 from fencepost.runs.witness import assembly
 from fencepost.runs.witness.witness import Witness
-from fencepost.scenario import Scenario, adapters, fault_plan, keepers, story
+from fencepost.scenario import Scenario, adapters, fault_plan, keepers, relay, story
 from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.cluster_monitor import Monitor
 from nemesis.exit_watcher import ExitWatcher
@@ -107,6 +107,7 @@ class RecordedPhases:
         # In simulated time, waiting for a lease to expire costs nothing.
         real = places.loop_factory(scenario.place) is None
         kept = keepers.plan(scenario)
+        relayed = relay.plan(scenario)
         self._workload = kinds.build(
             scenario.workload,
             scenario.seed,
@@ -115,7 +116,7 @@ class RecordedPhases:
             notify=signals.from_step,
             has_objects=service.clients.processes is not None,
             observer=self._narrator,
-            more_keys=kept.abandoned if kept else (),
+            more_keys=(kept.abandoned if kept else ()) + ((relayed.key,) if relayed else ()),
             is_extended=self._is_extended,
         )
         if self._walk is not None:
@@ -168,6 +169,11 @@ class RecordedPhases:
             simulated=not real,
             overtime=has_overtime(scenario),
         )
+        self._relay: relay_phase.RelayPhase | None = None
+        if relayed is not None:
+            pauses = [ClientPauses(self._clients, service.clients.processes)]
+            nemesis = Nemesis(place, (), record=record, ledger=ledger, clock=clock, time_limit_ns=0, injectors=pauses)
+            self._relay = relay_phase.RelayPhase(relayed, self._clients, nemesis)
         self._witness: Witness | None = None
         if (processes := service.clients.processes) and (witnesses := service.clients.witnesses):
             seen = record if self._rounds is None else self._rounds.record
@@ -218,6 +224,9 @@ class RecordedPhases:
         try:
             if self._witness is not None:
                 await self._unless_stopped(self._witness.begin())
+            if self._relay is not None:
+                self._phase(relay_phase.PHASE)
+                await self._unless_stopped(self._relay.run())
             await self._main()
             has_failed = self._continuing and self._story_failed
             if has_failed:
@@ -437,7 +446,7 @@ class RecordedPhases:
         return [thread for thread in threads if self._clients.node(thread) in self._serving]
 
     async def _unless_stopped(self, work: Coroutine[Any, Any, None]) -> None:
-        """Await the bounded work of the witness or the keepers, or cancel it when the run is stopped."""
+        """Await the bounded work of the witness, the relay or the keepers, or cancel it when the run is stopped."""
         task = asyncio.create_task(work, name="clients")
         stop = asyncio.create_task(self._until_stopped())
         try:

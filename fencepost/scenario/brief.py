@@ -44,7 +44,7 @@ def dump_brief(scenario: Scenario, target: Path | None = None) -> str:
     """
     plain = writer.to_plain(writer.portable(scenario) if target is None else _saved_at(scenario, target))
     if scenario.test is None:
-        plain["workload"] = _workload(scenario) | writer.plain_keepers(scenario)
+        plain["workload"] = _workload(scenario) | writer.plain_additions(scenario)
         plain["nemesis"] = [_fault(fault, scenario) for fault in plain["nemesis"]]
     plain["assumptions"] = _without(plain.get("assumptions", {}), {"clock_error": 0.01})
     return writer.to_yaml(_without(plain, _defaults(scenario)))

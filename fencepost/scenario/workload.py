@@ -23,6 +23,7 @@ from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one
 from nemesis.spec import FaultSpec
 from workloads import kinds
 from workloads.behaviours import steady
+from workloads.lock_relay import TEAMS
 from workloads.similar_keys import ALIKE, PLAIN
 from workloads.spec import Step, WorkloadSpec
 
@@ -46,6 +47,7 @@ WORKLOAD_FIELDS = (
     "steps",
     "load",
     "keepers",
+    "rules",
     "prefix",
     "wire",
     "latency",
@@ -106,6 +108,7 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
         steps=steps,
         load=load,
         keepers=fields.get("keepers", _keepers, None),
+        rules=fields.get("rules", Item.boolean, False),
         prefix=fields.get("prefix", value_parsers.text("a prefix for every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
         host_names=fields.get("host_names", Item.boolean, False),
@@ -114,6 +117,8 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
     if spec.keepers and keeps_own_locks(spec):
         found = "keepers beside `steps`, `load` or the kind steady"
         item.document.add_problem(f"{item.path}.keepers", found, "no `keepers`: such a workload holds its own locks")
+    if spec.rules and (lack := lacks_for_rules(spec, adapters.promised(adapter).permits if adapter else 1)):
+        item.document.add_problem(f"{item.path}.rules", "a workload that cannot try the rules", lack)
     _check_leases(item, spec, min_lease_s)
     return spec if steps is None else replace(spec, steps=completed(spec))
 
@@ -169,6 +174,15 @@ def script_time_limit_ns(spec: WorkloadSpec, faults: Sequence[FaultSpec]) -> int
 def keeps_own_locks(spec: WorkloadSpec) -> bool:
     """Return whether the workload decides by itself which locks are held across its faults."""
     return spec.steps is not None or spec.kind == steady.KIND
+
+
+def lacks_for_rules(spec: WorkloadSpec, permits: int) -> str | None:
+    """Return what the workload would need for `rules: true`, if anything."""
+    if keeps_own_locks(spec):
+        return "no `rules` beside `steps`, `load` or the kind steady"
+    if spec.lease_ms > kinds.OUTLASTED_MS_MAX:
+        return "a lease that ends during the run"
+    return f"at least {TEAMS * permits} clients" if spec.clients < TEAMS * permits else None
 
 
 def _keepers(item: Item) -> int:

@@ -21,7 +21,7 @@ from cluster.quantities import (
 )
 from cluster.registry import UnknownNameError
 from cluster.trigger_spec import Trigger
-from fencepost.scenario import adapters, container_fields, container_replay, keepers, lock_test
+from fencepost.scenario import adapters, container_fields, container_replay, keepers, lock_test, relay
 from fencepost.scenario.container_fields import non_empty
 from fencepost.scenario.model import (
     OVERTAKING_NS,
@@ -82,7 +82,7 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         "time_limit": format_duration(scenario.time_limit_ns),
         "assumptions": _assumptions(scenario),
         **non_empty(roles=dict(scenario.roles), repeat=scenario.repeat > 1 and scenario.repeat),
-        "workload": plain_workload(scenario.workload) | plain_keepers(scenario),
+        "workload": plain_workload(scenario.workload) | plain_additions(scenario),
         "nemesis": [_fault(spec) for spec in scenario.nemesis],
         **({} if scenario.recovery == RECOVER_ALL else {"recovery": scenario.recovery}),
         "checks": list(scenario.checks),
@@ -160,6 +160,11 @@ def _simulation(odd: SimulationOptions) -> dict[str, Any]:
         "batch": format_duration(odd.batch_ms * NS_PER_MS) if odd.batch_ms else None,
     }
     return _not_none(**values)
+
+
+def plain_additions(scenario: Scenario) -> dict[str, Any]:
+    """Return the workload's fields that depend on the rest of the scenario."""
+    return plain_keepers(scenario) | non_empty(rules=relay.plan(scenario) is not None)
 
 
 def plain_keepers(scenario: Scenario) -> dict[str, int]:

@@ -54,6 +54,7 @@ workload:
   steps: step[] | Calls in a fixed order, which replace the random turns.
   load: integer | The number of clients that make random calls beside the steps.
   keepers: integer | The number of further clients that hold locks across faults. 0 turns them off.
+  rules: boolean | Before the load, try each rule of a lock, such as the length of a lease and a late release.
   prefix: text | A prefix for every key.
   wire: boolean | Record the clients' requests.
   latency: duration | Lengthen the round trips of recorded requests, which widens races.

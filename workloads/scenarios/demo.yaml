@@ -1,4 +1,5 @@
-# The scenario of `make demo`: five nodes, ten clients, and every kind of fault that works without root.
+# The scenario of `make demo`: five nodes, ten clients, each rule of a lock, and every kind of fault that works without
+# root.
 name: demo
 system: lockd
 place: local
@@ -17,6 +18,7 @@ workload:
   overrun: 2%
   timeout: 1s
   write_delay: 0ms..20ms
+  rules: true
 nemesis:
   - {fault: partition, shape: majority-minority, at: 3s, for: 4s}
   - {fault: kill, target: leader, at: 9s, for: 2s}

@@ -3,6 +3,7 @@ description: >-
   An audit of lockd's Docker image in a few minutes: kills, partitions, pauses, power failures, clock jumps and
   queues of waiters, and a deliberate bug that must be found.
 scenarios:
+  - {scenario: lease-rules, place: docker}
   - {scenario: mutex-kills, place: docker}
   - {scenario: mutex-partitions, place: docker}
   - {scenario: guarded-resource-pauses, place: docker}

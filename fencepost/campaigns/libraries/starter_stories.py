@@ -23,6 +23,7 @@ from fencepost.runs.store.layout import folder_name
 from fencepost.scenario import Scenario, adapters, fault_plan, schema
 from fencepost.scenario.lock_test import default_lease_ms
 from nemesis import roles
+from workloads.lock_relay import TEAMS
 
 #: The first of these that fits a lock is the start of a story with any other name.
 STORIES = ("kill-leader", "deposed-leader", "restart-all", "crash-under-load", "kill-holder")
@@ -30,6 +31,8 @@ STORIES = ("kill-leader", "deposed-leader", "restart-all", "crash-under-load", "
 CLUSTER_NODES_MIN = 3
 #: Longer than a failover or a restart.
 LONG_S = 60
+#: The usual and the most clients of a scenario. Each is a process, so a large semaphore goes without `rules`.
+CLIENTS, CLIENTS_MAX = 5, 15
 _SUFFIX = re.compile(r"(?<=.)\.ya?ml$")
 
 
@@ -55,7 +58,10 @@ def write_scenario(name: str, folder: Path, lock: Scenario | None, compose: Sequ
     name = _SUFFIX.sub("", name)
     promises = (lock and adapters.promises(lock)) or Promises()
     lease_s = max(2, math.ceil(promises.min_lease_s or 0))
-    return _write({folder_name(name): "scenario"}, folder, lock, compose, name=json.dumps(name), lease_s=lease_s)
+    needed = max(CLIENTS, TEAMS * promises.permits)
+    rules = needed <= CLIENTS_MAX
+    values = {"name": json.dumps(name), "lease_s": lease_s, "rules": rules, "clients": needed if rules else CLIENTS}
+    return _write({folder_name(name): "scenario"}, folder, lock, compose, **values)
 
 
 def _write(

@@ -270,13 +270,28 @@ def made_explicit(run: SimulatedRun) -> Iterator[Scenario]:
     """Replace the random workload with the run's operations as scripted steps."""
     scenario = run.scenario
     if scenario.workload.steps is None:
+        if scenario.workload.rules:
+            scenario = _timed_from_relay(run)
         for grain_ns in (MS, 1_000):
             clients = keepers.all_clients(scenario)
             steps = steps_of(run.events, clients, grain_ns)
             workload = replace(scenario.workload, steps=steps, operations=None, overrun=0.0, reads=0.0)
-            if keepers.count(scenario):
+            if keepers.count(scenario) or run.scenario.workload.rules:
                 workload = replace(workload, clients=clients, keepers=0, keys=len({step.key for step in steps}))
             yield replace(scenario, workload=workload)
+
+
+def _timed_from_relay(run: SimulatedRun) -> Scenario:
+    """Return the scenario without its relay, and with its faults postponed by the time that the relay took."""
+    scenario = run.scenario
+    main = (event for event in run.events if event.f == "phase" and (event.value or {}).get("name") == "main")
+    took_ns = next((event.time // MS * MS for event in main), 0)
+    faults = []
+    for fault in scenario.nemesis:
+        start_ns = fault.at_ns if fault.at_ns is not None else fault.every_ns or 0
+        faults.append(fault if fault.waits_for else replace(fault, at_ns=start_ns + took_ns))
+    workload = replace(scenario.workload, rules=False)
+    return replace(scenario, workload=workload, nemesis=tuple(faults), time_limit_ns=scenario.time_limit_ns + took_ns)
 
 
 def steps_as_taken(run: SimulatedRun) -> Iterator[Scenario]:
