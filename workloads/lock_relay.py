@@ -58,9 +58,8 @@ class _Client:
     rested_ns: int = 0
     #: The call about its grant that it has yet to complete.
     call: Op | None = None
-    #: When its latest call began, and its latest refused acquire.
+    #: When its latest call began.
     called_ns: int = 0
-    refused_ns: int | None = None
 
 
 _Team = Sequence[_Client]
@@ -108,6 +107,8 @@ class LockRelay:
         self._clients = [_Client(thread) for thread in range(TEAMS * plan.promises.permits)]
         self._now = self._deadline_ns = 0
         self._missed_chance = False
+        #: When the latest refused acquire began. A lock that has never refused blocks instead.
+        self._refused_ns: int | None = None
         self._script = self._rounds()
         self._awaited: Condition | None = lambda: True
 
@@ -143,7 +144,7 @@ class LockRelay:
             client.is_asking = event.type != "ok"
             client.rested_ns = client.called_ns + self._lease_ns // QUESTIONS
             if step_results.of(event) == step_results.REFUSED:
-                client.refused_ns = client.called_ns
+                self._refused_ns = client.called_ns
         else:
             client.call = None
             if event.f == "release":
@@ -163,6 +164,7 @@ class LockRelay:
     def _fixed_lease(self, first: _Team, second: _Team, third: _Team) -> _Script:
         yield self._ask(first)
         yield from self._hand_over(first, second, self._lease_ns // 2)
+        yield from self._begin_lease(second)
         yield from self._outlast(third)
         if "renew" not in self._spec.asks:
             yield from self._conclude(second, third, first)
@@ -208,10 +210,15 @@ class LockRelay:
         """Let the rivals ask until the lease that has just begun has expired."""
         late_ns = self._now + self._lease_ns * LASTED_SHARE
         yield self._ask(rivals)
-        # A lock that has never refused blocks instead, and its waiter was there throughout.
-        refusals_ns = [client.refused_ns for client in self._clients if client.refused_ns is not None]
-        if refusals_ns and max(refusals_ns) < late_ns:
+        if self._refused_ns is not None and self._refused_ns < late_ns:
             self._missed_chance = True
+        yield from self._begin_lease(rivals)
+
+    def _begin_lease(self, holders: _Team) -> _Script:
+        """Take a blocking lock once more, because a history cannot show when in its wait a waiter's lease began."""
+        if self._refused_ns is None:
+            yield self._send(holders, "release")
+            yield self._ask(holders)
 
     def _ask(self, team: _Team, wait_ms: int = 0) -> Condition:
         """Make the clients ask for the lock. Return the condition that all were granted it."""
