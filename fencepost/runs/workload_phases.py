@@ -227,6 +227,7 @@ class RecordedPhases:
             if self._relay is not None:
                 self._phase(relay_phase.PHASE)
                 await self._unless_stopped(self._relay.run())
+                self._nemesis.origin_ns = None  # the times of faults count from the load, also with a witness
             await self._main()
             has_failed = self._continuing and self._story_failed
             if has_failed:

@@ -8,7 +8,7 @@ import pytest
 
 import checker
 from checker import Options, Promises
-from checker.chance_counts import of_promises
+from checker.chances.promise_list import of_promises
 from checker.claims.ghost_locks import KEEPER
 from checker.error_reasons import DIED
 from checker.history import NEMESIS, Event

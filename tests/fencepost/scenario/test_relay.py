@@ -4,11 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from checker.chance_counts import of_promises
+from checker.chances.promise_list import of_promises
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.campaigns.shrinking.candidates import made_explicit
+from fencepost.runs import workload_phases
 from fencepost.scenario import ScenarioError, dump, load, relay, shipped, suite_file
 from fencepost.scenario.brief import dump_brief
+from nemesis.nemesis import Nemesis
 from tests.fencepost.scenario.test_keepers import loaded
 from tests.fencepost.typed import fencepost
 
@@ -60,3 +62,15 @@ def test_a_run_gives_each_rule_a_chance_and_its_calls_can_become_steps(tmp_path)
     (tmp_path / "steps.yaml").write_text(dump(next(made_explicit(run))))
     cut_ns = next(event.time for event in run.events if event.f == "partition")
     assert load(tmp_path / "steps.yaml").nemesis[0].at_ns == pytest.approx(cut_ns, abs=50e6)
+
+
+def test_the_times_of_faults_count_from_the_end_of_the_relay(tmp_path, monkeypatch):
+    def as_with_a_witness(*parts, **named):
+        nemesis = Nemesis(*parts, **named)
+        nemesis.origin_ns = 0
+        return nemesis
+
+    monkeypatch.setattr(workload_phases, "Nemesis", as_with_a_witness)
+    events = simulate(loaded(tmp_path / "s.yaml", RULES, place="sim", nodes=1)).events
+    _, main, kill, *_ = (event for event in events if event.f in ("phase", "kill"))
+    assert kill.time - main.time == pytest.approx(1e9, rel=0.1)
