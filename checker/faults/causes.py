@@ -84,7 +84,8 @@ class Causes:
     def _state_losses(self) -> Iterator[Threat]:
         """Yield the events that the lock does not promise to survive."""
         for one in self.impacts.all:
-            if threat := self._restart(one) or self._power_loss(one) or self._server_loss(one):
+            # One fault can be several such events, which end at different times.
+            for threat in filter(None, (self._restart(one), self._power_loss(one), self._server_loss(one))):
                 yield from self._at_transitions(threat, one)
         yield from self._failovers()
 

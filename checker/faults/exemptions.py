@@ -129,7 +129,7 @@ class Exemptions:
 
     @cached_property
     def silent(self) -> SilentHolders:
-        return SilentHolders(self, self._operations, self._round_trips)
+        return SilentHolders(self.tolerated, self.lease_ends_by, self._round_trips)
 
     @cached_property
     def shifts(self) -> IntervalIndex[Shift]:

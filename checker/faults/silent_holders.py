@@ -13,34 +13,35 @@ explains no refusal from then until it is healed. Afterwards a delayed request o
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from checker.bounds import SETTLE_NS
 from checker.faults.affected_clients import CLIENT
 from checker.faults.causes import latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, Impact, by_period
 from checker.faults.grant_evidence import completed
+from checker.faults.tolerated_faults import ToleratedFaults
 from checker.faults.traits import Topology, traits
 from checker.grouping import grouped
 from checker.intervals import Interval, IntervalIndex, between
 from checker.operations import Operation
 
-if TYPE_CHECKING:
-    from checker.faults.exemptions import Exemptions
-
 
 class SilentHolders:
-    """The rules for one history. `round_trips` are those of `Options`. All times are in nanoseconds."""
+    """The rules for one history. `lease_ends_by` and `round_trips` are those of `Exemptions`. Times are in ns."""
 
     def __init__(
-        self, exemptions: Exemptions, operations: Sequence[Operation], round_trips: Mapping[int, Sequence[Interval]]
+        self,
+        tolerated: ToleratedFaults,
+        lease_ends_by: Callable[[Operation, int, int], int],
+        round_trips: Mapping[int, Sequence[Interval]],
     ) -> None:
-        self._exemptions = exemptions
-        self._promises = exemptions.promises
-        self._impacts = exemptions.impacts
-        self._operations = operations
+        self._tolerated = tolerated
+        self._lease_ends_by = lease_ends_by
+        self._promises = tolerated.promises
+        self._impacts = tolerated.impacts
+        self._operations = tolerated.operations
         self._round_trips = round_trips
 
     def expired(self, calls: Sequence[Operation], until: int, grace_ns: int) -> Iterator[Interval]:
@@ -56,7 +57,7 @@ class SilentHolders:
             is_interrupted = any(call.invoke.time <= silence.in_effect <= completed(call) for call in calls)
             if is_interrupted and self._promises.lease != "session":
                 continue
-            expiry = self._exemptions.lease_ends_by(acquire, self._last_heard(acquire, silence), life_ns)
+            expiry = self._lease_ends_by(acquire, self._last_heard(acquire, silence), life_ns)
             if expiry < silence.heals:
                 yield expiry, silence.heals
 
@@ -66,13 +67,13 @@ class SilentHolders:
             return FOREVER
         if not all(self._is_silenced(client, fault) for client in fault.clients or ()):
             return FOREVER
-        return self._exemptions.lease_ends_by(waiter, fault.in_effect, latest_expiry_ns(self._promises, None))
+        return self._lease_ends_by(waiter, fault.in_effect, latest_expiry_ns(self._promises, None))
 
     def _last_heard(self, call: Operation, silence: Impact) -> int:
         """Rule 3: return when the last message that the client had sent before its silence has arrived."""
         heard = silence.in_effect
         for fault in self._impacts.delaying(call, silence.heals, since=heard):
-            if fault is silence or fault.closes or self._exemptions.tolerated.spares(call, fault):
+            if fault is silence or fault.closes or self._tolerated.spares(call, fault):
                 continue
             # A client fault that outlasts the silence delivers nothing during it.
             if fault.clients is not None and fault.lag == silence.lag and fault.heals >= silence.heals:
@@ -105,7 +106,7 @@ class SilentHolders:
         if fault.kind == "client-disconnect":
             earlier = bisect_left(grants, fault.start, key=_began)
             return not earlier or self._passed_proxy(client, grants[earlier - 1])
-        if traits(fault.kind).topology is not Topology.CUT or self._exemptions.timeline.entries:
+        if traits(fault.kind).topology is not Topology.CUT or self._tolerated.timeline.entries:
             return False
         unreached = {target for source, target in fault.cuts if source == f"{CLIENT}{client}"}
         return len(unreached & fault.nodes) >= self._impacts.servers
