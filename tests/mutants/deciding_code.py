@@ -44,14 +44,15 @@ AREAS = {
     },
     "exit-codes": {
         "checker/verdict.py": only("_unless_vacuous coverage_short below_floor nothing_judged exit_code violated"),
-        "fencepost/campaigns/locktest/judging/gaps.py": only(
-            "gaps unexercised_rows blind_rows _essential_left_out _skipped_selection _is_impossible _shows_exclusion"
+        "fencepost/campaigns/locktest/judging/gaps.py": all_but(
+            "notes _basic_notes _settled_notes _used_cluster_notes"
         ),
         "fencepost/campaigns/locktest/judging/tolerance.py": ALL,
         "fencepost/findings/accepted.py": only(
             "is_overdue holds in_force covers matched _taken _accepting_ids of_violation"
         ),
         "fencepost/gates/histories/outcome.py": only("of"),
+        "fencepost/gates/suites/acceptances.py": all_but("briefs"),
         "fencepost/gates/suites/findings_update.py": only("conclude is_known tolerated_as _with_recovered"),
         "fencepost/gates/suites/sanity_checks.py": ALL,
         "fencepost/gates/suites/summary.py": only(
@@ -78,6 +79,7 @@ AREAS = {
         ),
         "fencepost/campaigns/replays/edits.py": ALL,
         "fencepost/campaigns/replays/promise_changes.py": ALL,
+        "fencepost/campaigns/replays/story_changes.py": ALL,
         "fencepost/campaigns/replays/trial.py": ALL,
         "fencepost/findings/finding.py": only("_since gone is_closed state appeared has_returned"),
         "fencepost/findings/replay_record.py": ALL,

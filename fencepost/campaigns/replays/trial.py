@@ -55,12 +55,12 @@ class Trial:
 def judge(outcome: Outcome, bug: Reproduces) -> Trial:
     """Return what a run shows about the bug."""
     results = outcome.results
-    if results is not None and outcome.exit is Exit.VIOLATED:
+    if results is None:
+        return _ended_early(outcome)
+    if outcome.exit is Exit.VIOLATED:
         return _violation(outcome, results, bug)
-    if outcome.failure is not None:
-        return Trial(outcome, Shown.NO_VERDICT, reason=f"Fencepost failed: {outcome.failure}")
-    if results is None or outcome.interrupted is not None:
-        return Trial(outcome, Shown.NO_VERDICT, reason="the run was interrupted")
+    if outcome.failure is not None or outcome.interrupted is not None:
+        return _ended_early(outcome)
     if outcome.enough == TIME_WAS_UP:
         return Trial(outcome, Shown.NO_VERDICT, reason="the time was up during the run")
     if outcome.enough is not None:
@@ -70,6 +70,11 @@ def judge(outcome: Outcome, bug: Reproduces) -> Trial:
     if reason := _what_is_missing(outcome, results, bug):
         return Trial(outcome, Shown.DID_NOT_HAPPEN, reason=reason)
     return Trial(outcome, Shown.NOTHING)
+
+
+def _ended_early(outcome: Outcome) -> Trial:
+    reason = "the run was interrupted" if outcome.failure is None else f"Fencepost failed: {outcome.failure}"
+    return Trial(outcome, Shown.NO_VERDICT, reason=reason)
 
 
 def _violation(outcome: Outcome, results: Results, bug: Reproduces) -> Trial:

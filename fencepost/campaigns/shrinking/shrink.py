@@ -222,7 +222,7 @@ class Shrinker:
         """Return the run with a scenario that checks the claim and expects its violation."""
         assert self.claim is not None
         checks = tuple(dict.fromkeys([*run.scenario.checks, self.claim]))
-        expect = Expectation((self.claim,)).tolerating(run.results.violated)
+        expect = Expectation((self.claim,)).tolerating(run.violated)
         return replace(run, scenario=replace(run.scenario, checks=checks, expect=expect))
 
 

@@ -27,7 +27,7 @@ def spanned(claim: str, results: Results, events: Sequence[Event]) -> tuple[str,
     guarantee = _guarantee(claim)
     first = explanation.in_reading_order(results, claim)[:1]
     ends = [call.end or call.index for _, violation in first for call in violation.operations]
-    if not guarantee or not ends:
+    if not ends:
         return ()
     timeline = Timeline.of(events)
     kinds = {NO_FAULT, *(fault.kind for fault in timeline.faults if min(ends) < fault.start < max(ends))}
@@ -53,7 +53,9 @@ def missing(claim: str, across: Sequence[str], chances: Chances, story: Path | N
 
 
 def _guarantee(claim: str) -> str:
-    return (claim in CATALOG and CATALOG[claim].chances) or ""
+    if claim not in CATALOG:
+        return ""
+    return CATALOG[claim].chances or ""
 
 
 def _is_turned_down(across: Sequence[str], history: History) -> bool:

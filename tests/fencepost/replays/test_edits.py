@@ -2,15 +2,20 @@
 
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 import workloads
 from checker import Promises
+from fencepost.basics.atomic_files import write_json
+from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.replays.edits import follow
-from fencepost.campaigns.replays.promise_changes import given_up
-from fencepost.scenario import load, read
+from fencepost.campaigns.replays.promise_changes import given_up, recorded
+from fencepost.scenario import Expectation, adapters, load, read
 from fencepost.scenario.brief import dump_brief
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.model import PROGRESS_NS
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.writer import dump_repro
 
@@ -152,3 +157,110 @@ def test_storing_a_scenario_is_no_edit(parsed):
         today = load(file)
         story = replace(parsed(dump_brief(today)), reproduces=Reproduces(), nodes=today.nodes + 1)
         assert not follow(story, parsed(dump_repro(today)), today).edit, file
+
+
+def kind_of(followed):
+    return followed.scenario is not None, bool(followed.edit)
+
+
+TEST = {"test": LockTestSpec(), "nemesis": ()}
+SECOND = 10**9
+
+
+@pytest.mark.parametrize(
+    ("checks", "then", "now", "expected"),
+    [
+        ((), {}, {}, AS_BEFORE),
+        ((), {}, {"progress_ns": 9 * SECOND}, NO_PROOF),
+        (("leases",), {"late_ns": SECOND}, {"late_ns": 9 * SECOND}, NO_PROOF),
+        (("asserted",), {}, {"clock_error": 0.5}, AS_BEFORE),
+        ((OVERLAP,), {}, {"fail_on_log": ()}, AS_BEFORE),
+        ((OVERLAP,), {}, {"nodes": 5}, AS_BEFORE),
+        ((OVERLAP,), {"roles": {"old": "leader"}}, {"roles": {"old": "follower"}}, NOT_RUN),
+        ((OVERLAP,), {}, {"expect": Expectation(("progress",), tolerated=(OVERLAP,))}, NOT_RUN),
+        # A test's cases have their own faults, checks and bounds.
+        ((), {}, TEST, AS_BEFORE),
+        (("progress",), {}, TEST | {"progress_ns": PROGRESS_NS}, AS_BEFORE),
+        (("progress",), {}, TEST | {"progress_ns": 9 * SECOND}, NO_PROOF),
+        (("progress",), TEST, {"checks": ()}, AS_BEFORE),
+    ],
+)
+def test_edits_of_a_scenario_that_is_its_own_replay(parsed, checks, then, now, expected):
+    origin, today = replace(parsed(LOAD), **then), replace(parsed(LOAD), **now)
+    assert kind_of(follow(replace(origin, reproduces=Reproduces(checks)), origin, today)) == expected
+
+
+def test_the_case_of_a_test_keeps_its_wider_bound_unless_its_check_is_unpromised(parsed):
+    case, test = reduced(parsed(LOAD), "progress"), replace(parsed(LOAD), **TEST, progress_ns=1)
+    assert follow(case, None, test).scenario.progress_ns == SECOND
+    with mock.patch.object(adapters, "for_scenario", return_value=mock.Mock(unpromised=["progress"])):
+        assert kind_of(follow(case, None, test)) == NOT_RUN
+
+
+def test_a_replay_that_became_the_scenario_is_not_edited(parsed):
+    story = reduced(parsed(LOAD), OVERLAP)
+    assert kind_of(follow(story, parsed(LOAD), story)) == AS_BEFORE
+
+
+@pytest.mark.parametrize(("time_limit", "expected"), [("9s", NOT_RUN), ("8s", AS_BEFORE)])
+def test_the_times_of_several_faults_matter_unless_the_run_was_shortened(parsed, time_limit, expected):
+    origin, today = parsed(LOAD), parsed(LOAD.replace("at: 5s", "at: 4s").replace("9s", time_limit))
+    assert kind_of(follow(origin, origin, today)) == expected
+
+
+def test_a_dropped_fault_is_told_from_a_changed_one(parsed):
+    origin = parsed(LOAD)
+    assert "no longer has" in follow(origin, origin, replace(origin, nemesis=origin.nemesis[1:])).edit
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({"kinds": ("kill", "stop")}, AS_BEFORE),
+        ({"kinds": ("pause",)}, NOT_RUN),
+        ({"kinds": ("kill",), "other": 1}, NOT_RUN),
+    ],
+)
+def test_random_faults_must_still_draw_those_of_the_replay(parsed, options, expected):
+    load = parsed(LOAD)
+
+    def drawing(options):
+        return replace(load, nemesis=(replace(load.nemesis[0], fault="random", options=tuple(options.items())),))
+
+    assert kind_of(follow(reduced(load, OVERLAP), drawing({"kinds": ("kill", "pause")}), drawing(options))) == expected
+
+
+def test_steps_and_random_calls_do_not_stand_for_each_other(parsed):
+    story = parsed(STORY)
+    load = replace(story, workload=replace(story.workload, steps=None))
+    assert kind_of(follow(story, story, load)) == kind_of(follow(load, load, story)) == NOT_RUN
+
+
+def test_a_failed_expectation_of_an_earlier_release_has_no_origin_and_no_step(parsed):
+    story = replace(parsed(STORY), reproduces=Reproduces(("asserted",)))
+    assert kind_of(follow(story, None, parsed(APPENDED))) == AS_BEFORE
+    assert kind_of(follow(story, None, parsed(STORY.replace("expect: granted", "expect: refused")))) == NO_PROOF
+
+
+@pytest.mark.parametrize(
+    ("then", "now", "own_check", "words"),
+    [
+        ({"fair": True}, {"fair": False}, "order", "true to false"),
+        ({"answers": "definite"}, {"fair": True}, "answers", "definite to undeclared"),
+        ({"expiry_factor": 1}, {"expiry_factor": 2}, "leases", "1 to 2"),
+    ],
+)
+def test_some_promises_bear_only_on_their_own_check_or_an_unknown_one(then, now, own_check, words):
+    for checks in ((own_check,), ()):
+        assert words in given_up(then, now, checks, has_faults=True)
+    assert not given_up(then, now, (OVERLAP,), has_faults=True)
+    assert not given_up(then, then, (), has_faults=True)
+
+
+def test_only_recorded_promises_are_compared(tmp_path):
+    run, promised = RunFolder(tmp_path), {"permits": 2, "survives": ["restart"]}
+    unknown = recorded(run)
+    write_json(run.versions, {"system": {"promises": promised}})
+    assert not given_up(unknown, promised, (), has_faults=True)
+    assert not given_up(promised, unknown, (), has_faults=True)
+    assert "[restart] to []" in given_up(recorded(run), promised | {"survives": []}, (), has_faults=True)

@@ -9,18 +9,15 @@ import pytest
 from rich.console import Console
 
 from checker.faults.known_limits import LIMITS
-from cluster.code_identity import Subject, build_digests
 from fencepost.basics.atomic_files import write_json
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns import run_or_test
 from fencepost.campaigns.replays import Replay, edits, judge
 from fencepost.campaigns.replays.workers import Workers
 from fencepost.findings import storage
-from fencepost.findings.finding import Size, SuiteRunCounts, TrackedBug
 from fencepost.gates.audit.bug_replays import BugReplays
 from fencepost.gates.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.gates.suites.finding_replays import FindingReplays, _Job, _Ran
-from fencepost.results.bugs.signature import Signature
 from fencepost.results.entries import bug_entry
 from fencepost.results.evidence import ReplayCounts
 from fencepost.results.gap import Gap, Kind
@@ -29,13 +26,24 @@ from fencepost.scenario import Expectation
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reproduces import Reproduces
 from tests.fencepost.outcomes import scenario
-from tests.fencepost.results.constructed import INVALID, NO_STORY, NOT_PROMISED, OVERLAP, UNKNOWN, VALID, outcome
+from tests.fencepost.results.constructed import (
+    FIXED,
+    INVALID,
+    NEW,
+    NO_STORY,
+    NOT_PROMISED,
+    OLD,
+    OVERLAP,
+    SEEN,
+    UNKNOWN,
+    VALID,
+    WITHDRAWN,
+    outcome,
+    tracked,
+)
 
 BUG = Reproduces((OVERLAP,), seen=3, runs=3)
 STORY = replace(scenario(), reproduces=BUG)
-OLD, NEW = (Subject("file", "lock.whl", sha256=digest) for digest in ("old", "new"))
-SEEN = SuiteRunCounts("1", 1, 1, build=build_digests([OLD])[0])
-FIXED, WITHDRAWN = SuiteRunCounts("2", 1, 0, fixed=True), SuiteRunCounts("2", 1, 0, withdrawn=True)
 ALWAYS, RACE, NEVER = ReplayCounts(3, 3), ReplayCounts(1, 9), ReplayCounts(0, 3)
 TIME_UP = Gap(Kind.INCOMPLETE, "no time")
 USUAL_LIMIT = next(name for name, limit in LIMITS.items() if limit.usual)
@@ -45,10 +53,6 @@ CLEAN, SHOWN, OTHER, STUCK = {}, {"overlap": INVALID}, {"fencing": INVALID}, {"a
 
 def exempted(reason):
     return {"overlap": replace(VALID, exempted={reason: 1})}
-
-
-def tracked(claim=OVERLAP, nights=(SEEN,), library=""):
-    return TrackedBug(Signature(claim, "kind", (), "lockd", library, "no fault"), "", ("x",), nights, Size(1, 0, 2))
 
 
 def replay_of(folder, runs, code=NEW, story=STORY, **fields):

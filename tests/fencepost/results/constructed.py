@@ -1,4 +1,4 @@
-"""Results and runs with the given verdicts."""
+"""Results, runs, tests and tracked bugs with the given verdicts."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -7,8 +7,11 @@ from msgspec import structs
 
 from checker import story
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, ClaimResult, Finding, Results, Verdict
+from cluster.code_identity import Subject, build_digests
 from fencepost.basics.run_folder import RunFolder
+from fencepost.findings.finding import Size, SuiteRunCounts, TrackedBug
 from fencepost.gates.suites.entry_runner import entry_of
+from fencepost.results.bugs.signature import Signature
 from fencepost.results.lock_test import CaseResult, Failure, LockTestResult
 from fencepost.runs.analysis.outcome import Outcome
 from fencepost.scenario import Expectation
@@ -32,6 +35,16 @@ NO_RIVAL = claim(Verdict.UNKNOWN, kind=BELOW_FLOOR, demand="contended")
 NO_STORY = claim(Verdict.UNKNOWN, kind=BELOW_FLOOR, demand=story.DEMAND)
 OWN_MINIMUM = claim(Verdict.UNKNOWN, demand="kills")
 UNEXPLAINED = ClaimResult(Verdict.UNKNOWN)
+
+#: Two builds, and what a suite run can say about a bug of the first.
+OLD, NEW = (Subject("file", "lock.whl", sha256=digest) for digest in ("old", "new"))
+SEEN = SuiteRunCounts("1", 1, 1, build=build_digests([OLD])[0])
+FIXED, WITHDRAWN = SuiteRunCounts("2", 1, 0, fixed=True), SuiteRunCounts("2", 1, 0, withdrawn=True)
+ABSENT = SuiteRunCounts("2", 1, 0)
+
+
+def tracked(claim=OVERLAP, nights=(SEEN,), library=""):
+    return TrackedBug(Signature(claim, "kind", (), "lockd", library, "no fault"), "", ("x",), nights, Size(1, 0, 2))
 
 
 def results(overlap=VALID, coverage=VALID, **others):

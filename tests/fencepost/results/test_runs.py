@@ -167,3 +167,16 @@ def test_a_tolerated_gap_leaves_only_the_verdict_open():
 @pytest.mark.parametrize("code", [2, 3, 254, 255])
 def test_a_command_that_ends_early_keeps_its_exit_code(code):
     assert Kind.of(code).exit == code
+
+
+def test_an_expected_bug_changes_the_exit_code_but_not_the_verdict():
+    assert decide(outcome(["order"], order=INVALID).in_suite) == (Verdict.INVALID, 0)
+
+
+def test_a_scenario_that_expects_no_violation_tolerates_none():
+    assert not Expectation().tolerating([OVERLAP]).covers("order")
+
+
+def test_a_remark_does_not_keep_a_check_from_being_excused():
+    remark = replace(UNKNOWN.findings[0], verdict=Verdict.VALID)
+    assert outcome(EXCUSING, overlap=replace(EXCUSABLE, findings=(*EXCUSABLE.findings, remark))).expected
