@@ -37,6 +37,7 @@ class Form(StrEnum):
     NAME = "a name"  # str
     ORDINAL = "a position, from 1"  # int
     KINDS = "a list of faults"  # their names
+    MOVES = "a list of moves"  # see `nemesis.walk.move_names`
     SITUATIONS = "a list of situations"  # their names, from `nemesis.walk.situations`
 
 
@@ -165,6 +166,8 @@ STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "
 MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS, RACES = STEPS
 #: Its option that names the first situations.
 FIRST = "first"
+#: Its options with the moves to repeat, and with those to leave out.
+REPEATED, SKIP = "moves", "skip"
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 
@@ -613,6 +616,12 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     "[situations](../internals/cluster-search.md#situations) to begin with, "
                     "such as `pause+flooded+ahead`",
                 ),
+                REPEATED: Parameter(
+                    Form.MOVES,
+                    about="with `pace: cluster`: the [moves](../internals/cluster-search.md#moves) to repeat in turn, "
+                    "instead of drawing any",
+                ),
+                SKIP: Parameter(Form.MOVES, about="with `pace: cluster`: the moves to avoid while others are left"),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "
             "are drawn only between nodes. For a library on several nodes, every second fault kills, pauses or "

@@ -160,8 +160,12 @@ class FaultSpec:
     @property
     def named_kinds(self) -> tuple[str, ...]:
         """The `kinds` of a random fault."""
-        named = dict(self.options).get("kinds")
-        return tuple(map(str, named)) if isinstance(named, tuple) else ()
+        return self.listed("kinds")
+
+    def listed(self, option: str) -> tuple[str, ...]:
+        """Return the names in an option that is a list; none if it is not given."""
+        names = dict(self.options).get(option)
+        return tuple(map(str, names)) if isinstance(names, tuple) else ()
 
     @property
     def is_walk(self) -> bool:
@@ -441,6 +445,8 @@ def _option_problems(
         needless = (name for name in ("nth", "within", "error") if name in given)
         yield from (Problem(name, f"{name} without before", "`before` as well") for name in needless)
     if spec.fault == RANDOM and not spec.is_walk:
+        for name in filter(spec.listed, (kinds.REPEATED, kinds.SKIP)):
+            yield Problem(name, f"{name} on a timer", "`pace: cluster` as well")
         for name in spec.named_kinds:
             wanted = needed_by(name, capabilities) if name in KINDS else None
             drawn = [other for other, one in KINDS.items() if one.random is not None]

@@ -37,9 +37,12 @@ class Found(NamedTuple):
 def find(bug_id: str, store: Path) -> Found:
     """Return the bug from the newest test that has a run of it, or else from its finding or run. Raises UserError."""
     in_test = next(_in_tests(bug_id, store), None)
-    if in_test is not None and in_test.folder is not None:
+    findings = sorted(storage.load(store / "findings"), key=lambda finding: finding.id != bug_id)
+    # A later search may have given this ID to what the suite then showed to be another bug.
+    has_own_replay = any(finding.id == bug_id and finding.signature.needs for finding in findings)
+    if in_test is not None and in_test.folder is not None and not has_own_replay:
         return in_test
-    for finding in sorted(storage.load(store / "findings"), key=lambda finding: finding.id != bug_id):
+    for finding in findings:
         if bug_id in (finding.id, *(signature.id for signature in finding.signatures)):
             return Found(finding.shown, store / "findings" / finding.id)
     if found := in_test or next(_in_runs(bug_id, store), None):

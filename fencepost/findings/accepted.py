@@ -132,14 +132,22 @@ def _accepting_ids(
 ) -> Iterator[tuple[str, list[str]]]:
     """Yield each of a finding's bug IDs with the IDs that accept it, the most exact first."""
     former = [*finding.former_ids, replace(finding.signature, library="").id]
-    names = [finding.id, finding.signature.id, *(name for name in former if name not in stored)]
+    names = [finding.id, finding.signature.id, *_unclaimed(former, finding.signature, stored)]
+    if finding.by_story is not None:
+        names.insert(0, finding.by_story.id)
     if all(name in accepted for name in finding.last_seen.causes):
         names += finding.last_seen.causes
     yield finding.id, names
     of_others = stored - {finding.id}
     for further in finding.further:
         own = further.signature.id
-        yield own, [own, *(name for name in further.former_ids if name not in of_others)]
+        inherited = [finding.by_story.id] if finding.by_story and finding.id in further.former_ids else []
+        yield own, [own, *inherited, *_unclaimed(further.former_ids, further.signature, of_others)]
+
+
+def _unclaimed(former: Sequence[str], signature: Signature, stored: set[str]) -> list[str]:
+    """Return the former IDs that still accept a signature. That of a search covered all its bugs, and so it stays."""
+    return [name for name in former if signature.needs or name not in stored]
 
 
 def of_violation(violation: Bug, run: RunFolder, accepted: Mapping[str, Accepted]) -> Accepted | None:
@@ -156,6 +164,7 @@ def line(signature: str) -> str:
 
 def narrower_ids(old: str, causes: Sequence[Signature]) -> str:
     """Return a note that the ID `old` is broad, with the IDs of the causes that it stands for."""
+    causes = list({cause.id: cause for cause in reversed(causes)}.values())[::-1]
     spans = f"spans {len(causes)} causes" if len(causes) > 1 else "can span several causes"
     listed = "; ".join(f"{one.id} ({vocabulary.bug(one.claim)}: {one.when})" for one in causes)
     return f"{old} is an ID of an earlier release, and {spans}. To accept no others, replace it with: {listed}"

@@ -51,7 +51,7 @@ class Example:
         self._step = own_steps.last_of(found, events)
         self._recorded = recorded = bug_report.recorded(run, found, events)
         stored = [entry for entry in bug_entry.read(run.path) if entry.claim == claim]
-        ids = [signature.id for signature in (violation.signature, *violation.former[:1])]
+        ids = [violation.signature.id, violation.id, *(signature.id for signature in violation.former[:1])]
         own = (entry for name in ids for entry in stored if entry.id == name)
         # Only the run itself could name a line or quote its rerun, since its traces are gone.
         wrong = descriptions.wrong_in(found, recorded.cluster)
@@ -71,7 +71,8 @@ class Example:
         """Return whether this is better than the finding's example, which is `current` if this suite run gave it."""
         worth = _worth(self._entry, self._run, repeatable=self._repeatable)
         other = _worth(finding.entry or finding.shown, stored, repeatable=finding.repeatable)
-        if not current and has_other_diagnosis(finding.example_marks, self._violation.marks):
+        is_by_symptom = not (current or self._violation.signature.needs)
+        if is_by_symptom and has_other_diagnosis(finding.example_marks, self._violation.marks):
             return False
         if worth != other:
             return worth > other
@@ -159,6 +160,11 @@ def has_story(folder: RunFolder) -> bool:
     """Return whether the directory's repro.yaml has been seen to reproduce its bug, as a reduced one has."""
     repro = read_if_intact(folder.repro)
     return bool(repro and repro.reproduces and repro.reproduces.seen)
+
+
+def first_of(finding: Path) -> Path:
+    """Return the directory with the first example of the finding in this one."""
+    return finding / FIRST if (finding / FIRST).exists() else finding
 
 
 def keep_first(target: RunFolder) -> None:

@@ -1,6 +1,7 @@
 """Assigns the violations of a suite run to findings, so that one bug is one finding and no known bug hides another.
 
-A violation belongs to the first of these that does not contradict it:
+A search's safety violation belongs to the finding to which the best evidence `ties` it. Any other violation
+belongs to the first of these that does not contradict it:
 
 1. the finding that has its bug ID;
 2. the finding with the same mistake at the same place (`fencepost.results.bugs.same_bug`);
@@ -13,6 +14,7 @@ has shown, or has its ID but another mistake. Stored findings are never merged: 
 On changed code, another mistake contradicts a finding, and so does a diagnosis that it has never shown. Two bugs that
 appear together can still share a finding. A fix parts them: once a cluster's replay passes, violations that do not
 resemble its example are another bug. So is, on any code, a cluster's more severe violation without the same diagnosis.
+A cluster's safety violation under an ID that the finding lacks must also be tied to it.
 
 A failed `expect` is a demand of its story's author, so it shares a finding with nothing else. Nor does a story
 join a finding beside which it has passed (`passed_stories`).
@@ -25,12 +27,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from checker.claims import asserted
-from fencepost.findings import passed_stories
+from checker.severity import is_safety
+from fencepost.findings import passed_stories, ties
 from fencepost.findings.finding import FurtherId, Size, TrackedBug
-from fencepost.findings.sightings import Sighting
+from fencepost.findings.sightings import REPLAY, Sighting
 from fencepost.results.bugs import bug_marks, expectations, former_ids, same_bug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.bug_marks import Basis, Mark
+from fencepost.results.bugs.needs import Needs
 from fencepost.results.bugs.signature import Signature
 
 #: A violation, and the run that showed it.
@@ -40,10 +44,14 @@ Seen = tuple[Sighting, Bug]
 class Filing:
     """`known` has the stored and the new findings, and `news` the bug IDs that make each stored one new again.
 
-    `passed` has the IDs of the findings whose replays have passed on changed code.
+    `passed` has the IDs of the findings whose replays have passed on changed code, and `missed` those whose
+    replays have run without showing their bugs.
     """
 
-    def __init__(self, stored: Mapping[str, TrackedBug], passed: Collection[str] = ()) -> None:
+    def __init__(
+        self, stored: Mapping[str, TrackedBug], passed: Collection[str] = (), missed: Collection[str] = ()
+    ) -> None:
+        self._missed = missed
         self._passed = passed
         self._fixed: set[str] = set()
         self._stored = {name: finding for name, finding in stored.items() if finding.nights}
@@ -67,6 +75,7 @@ class Filing:
             sighting, violation = seen[number]
             finding = self._find(sighting, violation)
             if finding is None and not violation.repeat:
+                violation = self._apart(violation, sighting)
                 finding = TrackedBug(self._distinct(violation).signature, "", (), (), Size(0, 0, 0))
             if finding is not None:
                 names[number], self.as_filed[number] = self._add(finding, sighting, violation)
@@ -75,7 +84,12 @@ class Filing:
         return names
 
     def _find(self, sighting: Sighting, violation: Bug) -> TrackedBug | None:
-        candidates = self._candidates(sighting, violation)
+        if self._is_in_own_replay(sighting, violation):
+            return self.known[sighting.entry.run[REPLAY]]
+        if violation.signature.needs:
+            return self._best_tied(sighting, violation)
+        offered = self._candidates(sighting, violation)
+        candidates = (finding for finding in offered if not self._lacks_evidence(finding, sighting, violation))
         fitting = (finding for finding in candidates if not self._contradicts(finding, sighting, violation))
 
         def rank(finding: TrackedBug) -> tuple[bool, ...]:
@@ -87,6 +101,78 @@ class Filing:
 
         best = min(fitting, key=rank, default=None)
         return best or self.known.get(self._distinct(violation).signature.id)  # an ID names at most one directory
+
+    def _is_in_own_replay(self, sighting: Sighting, violation: Bug) -> bool:
+        """Return whether the replay of a search's bug has shown that bug, by another move or check."""
+        finding = self.known.get(sighting.entry.run.get(REPLAY, ""))
+        if finding is None or not (ties.applies_to(finding) and is_safety(violation.claim)):
+            return False
+        if violation.signature.needs:  # the replay is a search, and draws any move
+            return violation.claim in finding.claims
+        return bool(finding.signature.needs) and _is_first_build(finding, sighting)
+
+    def _tie(self, finding: TrackedBug, sighting: Sighting, violation: Bug) -> ties.Tie:
+        is_first = _is_first_build(finding, sighting)
+        return ties.between(finding, violation, on_first_build=is_first, replay_missed=finding.id in self._missed)
+
+    def _best_tied(self, sighting: Sighting, violation: Bug) -> TrackedBug | None:
+        ranks = {}
+        for name, finding in self.known.items():
+            if name in self._passed or finding.signature.lock != sighting.lock or not ties.applies_to(finding):
+                continue
+            if tie := self._tie(finding, sighting, violation):
+                # Tonight's new finding may be only this violation, as it was filed before there was any evidence.
+                ranks[name] = not finding.gone, name in self._stored, tie
+        return self.known[max(ranks, key=ranks.__getitem__)] if ranks else None
+
+    def _lacks_evidence(self, finding: TrackedBug, sighting: Sighting, violation: Bug) -> bool:
+        """Return whether only its symptom connects a cluster's safety violation with a stored finding."""
+        if finding.id not in self._stored or sighting.is_replay or not _is_of_cluster(violation.marks):
+            return False
+        if finding.id_of(violation.signature) or _spans(finding, violation):
+            return False
+        located = [mark for mark in violation.marks if mark.basis in (Basis.MISTAKE, Basis.SYMPTOM)]
+        if same_bug.share_a_mark(finding.marks, located):
+            return False
+        if sighting.bug is None and not finding.signature.needs:  # a scenario's run has neither a move nor a case
+            return False
+        return not self._tie(finding, sighting, violation)
+
+    def _apart(self, violation: Bug, sighting: Sighting) -> Bug:
+        """Return a search's new bug without the IDs of other findings, although it may need the same faults."""
+        signature = violation.signature
+        if not signature.needs:
+            return violation
+        while any(finding.id_of(signature) for finding in self.known.values()):
+            signature = replace(signature, needs=f"{signature.needs}, since build {sighting.build}")
+        # The release that stored a broad ID did not accept another diagnosis under it either.
+        others = {
+            name for name, old in self._stored.items() if same_bug.has_other_diagnosis(old.marks, violation.marks)
+        }
+        former = tuple(old for old in violation.former if old.id not in others)
+        return replace(violation, signature=signature, former=former)
+
+    def _add_tied(self, finding: TrackedBug, violation: Bug) -> tuple[str, Bug]:
+        """Add a search's violation, with its ID, claim and move."""
+        signature, needs = violation.signature, violation.needs
+        if finding.signature.needs.startswith(f"{signature.needs}, since build"):
+            signature = replace(signature, needs=finding.signature.needs)
+        if not finding.id_of(signature):
+            # A known bug's acceptance follows it to each route that evidence ties to it.
+            is_milder = same_bug.gravity(violation.claim) <= same_bug.gravity(finding.signature.claim)
+            inherited = [finding.id] if finding.nights and is_milder else []
+            finding = replace(
+                finding, further=(*finding.further, FurtherId(signature, (*inherited, *violation.former_ids)))
+            )
+        elif violation.claim not in finding.claims:
+            finding = replace(finding, further=(*finding.further, FurtherId(signature)))
+        if needs.story and signature.id == finding.id:
+            finding = replace(finding, needs=Needs(story=needs.story, classes=needs.classes))
+        moves = tuple(dict.fromkeys(filter(None, (*finding.moves, needs.move))))
+        self.known[finding.id] = replace(
+            finding, moves=moves, marks=tuple(dict.fromkeys((*finding.marks, *violation.marks)))
+        )
+        return finding.id, replace(violation, signature=signature)
 
     def _distinct(self, violation: Bug) -> Bug:
         """Return the violation with its diagnosis in its ID, if a finding with another one is named after that ID."""
@@ -136,7 +222,7 @@ class Filing:
         if (stored := self._stored.get(finding.id)) is None or violation.repeat:
             return False
         same_id = stored.id_of(violation.signature) is not None
-        if _is_of_cluster(violation.marks) and _is_graver(violation, stored) and not _spans(stored, violation):
+        if _is_of_cluster(violation.marks) and ties.is_graver(violation, stored) and not _spans(stored, violation):
             return not same_bug.share_a_diagnosis(_marks(stored, same_id=same_id), violation.marks)
         if same_bug.has_other_diagnosis(_marks(stored, same_id=same_id), violation.marks):
             # The bug's symptoms vary, so what its own first build shows is taken to be one of them.
@@ -150,9 +236,18 @@ class Filing:
         )
 
     def _add(self, finding: TrackedBug, sighting: Sighting, violation: Bug) -> tuple[str, Bug]:
+        if violation.signature.needs and self._is_in_own_replay(sighting, violation):  # that is no evidence of a route
+            return finding.id, replace(violation, signature=_nearest(finding, violation.claim), repeat=True)
+        if self._is_in_own_replay(sighting, violation):
+            signature = replace(finding.signature, claim=violation.claim)
+            return self._add_tied(finding, replace(violation, signature=signature, former=(), repeat=True))
+        if violation.signature.needs:
+            if sighting.bug is not None:
+                self._of_entry[sighting.bug].append(finding.id)
+            return self._add_tied(finding, violation)
         if violation.signature.id != finding.id:
             violation = self._distinct(violation)
-        if sighting.is_replay and not finding.id_of(violation.signature) and not _is_graver(violation, finding):
+        if sighting.is_replay and not finding.id_of(violation.signature) and not ties.is_graver(violation, finding):
             # A further ID would have to be accepted too.
             violation = replace(violation, signature=_nearest(finding, violation.claim), repeat=True)
         signature = violation.signature
@@ -165,7 +260,7 @@ class Filing:
             if (stored := self._stored.get(finding.id)) is not None:
                 # To the release that stored an inherited ID, two holders were no worse than a stale token.
                 was_covered = bool(inherited) and same_bug.gravity(stored.signature.claim) > 1
-                news |= _is_graver(violation, stored) and not was_covered
+                news |= ties.is_graver(violation, stored) and not was_covered
         if news:
             self.news[finding.id].add(finding.id_of(signature) or finding.id)
         if not violation.repeat:
@@ -179,8 +274,9 @@ class Filing:
         return finding.id, violation
 
 
-def _is_graver(violation: Bug, finding: TrackedBug) -> bool:
-    return same_bug.gravity(violation.claim) > max(map(same_bug.gravity, finding.claims))
+def _is_first_build(finding: TrackedBug, sighting: Sighting) -> bool:
+    """Return whether a run tested the code that first showed a finding. Any later build may have a further bug."""
+    return not finding.nights or sighting.has_code_of(finding.first)
 
 
 def _nearest(finding: TrackedBug, claim: str) -> Signature:
@@ -223,6 +319,8 @@ def _is_fixed(finding: TrackedBug, seen: Sequence[Seen]) -> bool:
     example = finding.example_marks
 
     def resembles(violation: Bug) -> bool:
+        if violation.signature.needs or finding.signature.needs:  # its own replay is the better evidence
+            return False
         marks = violation.marks
         if same_bug.has_other_diagnosis(example, marks) or same_bug.needs_other_faults(example, marks):
             return False
@@ -239,9 +337,11 @@ def _without(finding: TrackedBug, violations: Sequence[Bug]) -> TrackedBug:
     return replace(finding, further=further, marks=tuple(mark for mark in finding.marks if mark not in foreign))
 
 
-def _order(sighting: Sighting, violation: Bug) -> tuple[bool, bool, int]:
+def _order(sighting: Sighting, violation: Bug) -> tuple[bool, bool, int, bool]:
     """Return a sort key: tests first, which say most, then the signatures with fewer faults, which cover the others."""
-    return violation.repeat, sighting.is_replay, len(violation.signature.faults) if sighting.by_chance else -1
+    faults = len(violation.signature.faults) if sighting.by_chance else -1
+    has_only_a_move = bool(violation.needs.move) and not violation.needs.story
+    return violation.repeat, sighting.is_replay, faults, has_only_a_move
 
 
 def _spans(finding: TrackedBug, violation: Bug) -> bool:

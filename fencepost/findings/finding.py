@@ -7,7 +7,7 @@ is resolved once the replay of its example has passed often enough on changed co
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from itertools import takewhile
 from typing import Any
@@ -20,9 +20,11 @@ from fencepost.basics import vocabulary
 from fencepost.findings.replay_record import Tally
 from fencepost.results.bugs import own_steps
 from fencepost.results.bugs.bug_marks import Mark
+from fencepost.results.bugs.needs import Needs
 from fencepost.results.bugs.signature import Signature
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.entries.explanation import Step
+from nemesis.kinds import RANDOM
 
 
 class State(StrEnum):
@@ -158,6 +160,9 @@ class TrackedBug:
     #: What that step demands, if the bug is a failed `expect`. Earlier releases' signatures lack that.
     expectation: str = ""
     stories: tuple[StoryRun, ...] = ()
+    #: What its replay needs, if that is a story, and the moves during which searches have shown it, the first first.
+    needs: Needs = field(default_factory=Needs)
+    moves: tuple[str, ...] = ()
 
     @property
     def id(self) -> str:
@@ -166,6 +171,13 @@ class TrackedBug:
     @property
     def signatures(self) -> tuple[Signature, ...]:
         return self.signature, *(one.signature for one in self.further)
+
+    @property
+    def by_story(self) -> Signature | None:
+        """The signature that a search gives its story today, if an earlier release's search named it by its check."""
+        if RANDOM in self.signature.faults and self.needs.story and not self.signature.needs:
+            return replace(self.signature, needs=self.needs.story)
+        return None
 
     @property
     def claims(self) -> set[str]:

@@ -31,13 +31,13 @@ from checker.claims import asserted
 from checker.history import Event
 from fencepost.basics.atomic_files import write_json, write_text
 from fencepost.basics.run_folder import RunFolder
-from fencepost.findings import accepted, passed_stories, replay_record
+from fencepost.findings import accepted, passed_stories, replay_record, ties
 from fencepost.findings.example import ORIGIN, Example, keep_first
 from fencepost.findings.filing import Filing, Seen
 from fencepost.findings.finding import State, SuiteRunCounts, TrackedBug
 from fencepost.findings.replay_record import Tally
 from fencepost.findings.sightings import REPLAY, Replayed, Sighting, commit_of
-from fencepost.results.bugs import expectations, own_steps
+from fencepost.results.bugs import expectations, needs, own_steps
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.same_bug import gravity
 from fencepost.results.bugs.signature import Signature
@@ -189,7 +189,7 @@ class _Night:
     _whole: bool
 
     def __post_init__(self) -> None:
-        stored = (_by_content(finding, self._folder) for finding in load(self._folder))
+        stored = (_with_needs(_by_content(finding, self._folder), self._folder) for finding in load(self._folder))
         self._stored = {finding.id: _migrated(finding, self._folder, self._sightings) for finding in stored}
 
     def update(self, seen: Sequence[Seen], *, announce: bool) -> Update:
@@ -198,7 +198,9 @@ class _Night:
         before = {name: self._before(finding) for name, finding in self._stored.items()}
         drafts = {name for name, finding in before.items() if self._is_filed_again(finding, seen)}
         result = Update({name: finding for name, finding in before.items() if name not in drafts})
-        filed = _file(result, seen, [name for name in result.known if self._replays[name].fixes(self._stored[name])])
+        passed = [name for name in result.known if self._replays[name].fixes(self._stored[name])]
+        missed = [name for name, replay in self._replays.items() if replay.run and not replay.reproduced]
+        filed = _file(result, seen, Filing(result.known, passed, missed))
         for name in filed:
             for night in self._replaced(name):
                 if night.news:
@@ -250,11 +252,15 @@ class _Night:
         """Return whether a finding is only this suite run's draft. A whole test groups and names its bugs better."""
         stamp = self._stamp
         is_draft = all(night.provisional and night.suite == stamp.suite for night in self._stored[finding.id].nights)
-        shown = (violation.signature for _, violation in seen if not violation.repeat)
-        # After a resume, the runs may have only a milder symptom.
-        worst = max(map(gravity, finding.claims))
-        again = (signature for signature in shown if gravity(signature.claim) >= worst)
-        return is_draft and self._whole and any(map(finding.id_of, again))
+        shown = [violation for _, violation in seen if not violation.repeat]
+        if finding.signature.needs:  # a story may have given it another ID since
+            is_shown = any(bug.needs.move in finding.moves[:1] or bug.id == finding.id for bug in shown)
+        else:
+            # After a resume, the runs may have only a milder symptom.
+            worst = max(map(gravity, finding.claims))
+            again = (replace(bug.signature, needs="") for bug in shown if gravity(bug.claim) >= worst)
+            is_shown = any(map(finding.id_of, again))
+        return is_draft and self._whole and is_shown
 
     def _counts(self, finding: TrackedBug, seen: Sequence[Seen], result: Update) -> SuiteRunCounts | None:
         """Return the finding's counts in this suite run; None if the suite run says nothing about it."""
@@ -322,8 +328,10 @@ class _Night:
             keys = list(grouped)
             events = stored_bugs.history_of(offers[keys[0]][0].run).events
             for place, name in keys:
+                finding, violation = result.known[name], offers[place, name][1]
+                if not ties.may_replace_replay(finding, violation, is_unfit=self._replays[name].is_unfit):
+                    continue
                 example = _example(*offers[place, name], events, self._folder)
-                finding = result.known[name]
                 target = RunFolder(self._folder / name)
                 with result.writing(self._folder):
                     is_due = name not in current and (name in result.news or self._needs_example(finding, target))
@@ -411,10 +419,9 @@ def page(finding: TrackedBug) -> str:
 {bug_report.logs(finding.logs)}"""
 
 
-def _file(result: Update, seen: Sequence[Seen], passed: Sequence[str]) -> dict[str, list[Seen]]:
+def _file(result: Update, seen: Sequence[Seen], filing: Filing) -> dict[str, list[Seen]]:
     """Assign each violation to its finding, adding the new ones to `result`. Return the violations by finding."""
     filed: defaultdict[str, list[Seen]] = defaultdict(list)
-    filing = Filing(result.known, passed)
     names = filing.assign(seen)
     result.known = filing.known
     result.news = filing.news
@@ -441,7 +448,11 @@ def _with_causes(finding: TrackedBug, violations: Sequence[Bug]) -> tuple[Tracke
     if finding.signature.claim == asserted.CLAIM and finding.former_ids and not finding.signature.broad:
         return finding, ()  # they have the number that its step had when it first failed
     if not finding.signature.broad:
-        own = (one for one in violations if finding.signature.covers(one.signature))
+        own = (
+            one
+            for one in violations
+            if finding.signature.covers(one.signature) and one.claim == finding.signature.claim
+        )
         former_ids = tuple(dict.fromkeys(name for one in own for name in one.former_ids))
         return replace(finding, former_ids=former_ids or finding.former_ids), ()
     narrower: list[Signature] = list(finding.narrower)
@@ -464,6 +475,13 @@ def _offers(result: Update, filed: dict[str, list[Seen]]) -> dict[tuple[tuple[in
             if wanted and violation.signature.claim in finding.claims and not violation.repeat:
                 offers.setdefault(((sighting.place, sighting.part), name), (sighting, violation))
     return offers
+
+
+def _with_needs(finding: TrackedBug, folder: Path) -> TrackedBug:
+    """Return a cluster's finding with what its replay needs, whichever command or release has shrunk that."""
+    if not ties.applies_to(finding):
+        return finding
+    return replace(finding, needs=needs.of_story(read_if_intact(RunFolder(folder / finding.id).repro)))
 
 
 def _by_content(finding: TrackedBug, folder: Path) -> TrackedBug:

@@ -25,6 +25,7 @@ from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
 from nemesis.walk.load import Load, OtherLoad
+from nemesis.walk.move_names import MOVE
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
 from nemesis.walk.walk import Walk
@@ -84,7 +85,9 @@ class WalkDriver:
         waits = ServiceWaits(terrain, self._watch, load, self._give_up)
         with contextlib.suppress(TimeoutError):
             async with self._floods(clients) as floods, asyncio.timeout(scenario.time_limit_ns / 1e9):
-                walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, load, waits, floods)
+                walk = Walk(
+                    self._spec, scenario.seed, terrain, nemesis, self._watch, load, waits, floods, self._note_move
+                )
                 if await walk.run() and self._steady is not None:
                     await self._call_roll(signal, terrain.recovery_s)
         signal(FAULTS_OVER)
@@ -103,6 +106,9 @@ class WalkDriver:
         if clients := watch.unserved_clients(since):
             nodes = sorted({watch.seats[client % len(watch.seats)] for client in clients})
             self._give_up(NO_RECOVERY, Wait(round(1000 * within_s), tuple(nodes), tuple(clients)).to_value())
+
+    def _note_move(self, move: str) -> None:
+        self._record(NEMESIS, "info", MOVE, value={MOVE: move})
 
     def _give_up(self, event: str, value: dict[str, object]) -> None:
         self._record(NEMESIS, "info", event, value=value)

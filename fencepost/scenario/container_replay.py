@@ -85,7 +85,7 @@ def relocated(scenario: Scenario, run: RunFolder) -> Scenario:
             return _with_keys(
                 replace(scenario, deployment=replace(deployment, files=files, is_recorded=_is_stored(files))), old, root
             )
-    if _is_complete(stored := stored_compose_file(run)):
+    if is_complete(stored := stored_compose_file(run)):
         return replace(scenario, deployment=replace(deployment, files=(os.path.abspath(stored),), is_recorded=True))
     return scenario
 
@@ -133,7 +133,7 @@ def _with_keys(scenario: Scenario, old: Path, new: Path) -> Scenario:
     return scenario.with_credential_paths(follow)
 
 
-def _is_complete(stored: Path) -> bool:
+def is_complete(stored: Path) -> bool:
     """Return whether a stored configuration can run alone: it needs no secret, and no file that was not stored."""
     with contextlib.suppress(OSError, yaml.YAMLError, yaml_parsing.LimitError, TypeError, KeyError, AttributeError):
         yaml_parsing.require_limits(stored.read_bytes())

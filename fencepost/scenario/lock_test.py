@@ -14,10 +14,11 @@ from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario import promise_cases, renamed_cases
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of
+from nemesis.walk.move_names import A_MOVE, is_move
 from nemesis.walk.moves import MOVES
 
 FIELDS = ("thorough", "lease", "only", "fork", "for", "search", "explore", "promises")
-SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going", "until")
+SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going", "until", "skip")
 #: The scenario's fields that each case sets for itself.
 GENERATED = ("time_limit", "workload", "nemesis", "recovery", "coverage", "nodes")
 #: Short enough to wait for, and long enough for servers with a minimum, such as etcd.
@@ -46,10 +47,12 @@ class SearchSpec:
     keep_going: bool = False
     #: The check whose violation a replay looks for. Other bugs do not end it.
     until: str | None = None
+    #: The moves to leave out. A suite names those that show its known bugs.
+    skip: tuple[str, ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         kinds = None if self.kinds is None else list(self.kinds)
-        values = kinds, self.nodes, self.periods, self.keep_going, self.until
+        values = kinds, self.nodes, self.periods, self.keep_going, self.until, list(self.skip) or None
         return {name: value for name, value in zip(SEARCH_FIELDS, values, strict=True) if value is not None}
 
 
@@ -176,7 +179,18 @@ def _search(item: Item) -> SearchSpec:
         fields.get("periods", lambda number: number.integer(1, value_parsers.COUNT_MAX), None),
         fields.get("keep_going", Item.boolean, False),
         fields.get("until", one_of(tuple(CATALOG)), None),
+        fields.get("skip", read_moves, ()),
     )
+
+
+def read_moves(item: Item) -> tuple[str, ...]:
+    return item.each("moves", _move)
+
+
+def _move(item: Item) -> str:
+    if not is_move(move := item.text(A_MOVE)):
+        raise InvalidValueError(item.found(), A_MOVE)
+    return move
 
 
 def _budget_ns(item: Item) -> int:

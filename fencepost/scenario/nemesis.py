@@ -11,6 +11,7 @@ from cluster import quantities
 from cluster.places.base import Clock
 from cluster.quantities import normalize_characters
 from cluster.trigger_spec import Trigger
+from fencepost.scenario.lock_test import read_moves
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import COUNT_MAX
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, choice, match_name, one_of
@@ -177,6 +178,7 @@ _FORMS: Mapping[Form, Callable[[Item], Value]] = MappingProxyType(
         Form.NAME: value_parsers.text(Form.NAME),
         Form.ORDINAL: lambda item: item.integer(1, COUNT_MAX),
         Form.KINDS: lambda item: item.each("faults", one_of(tuple(KINDS))),
+        Form.MOVES: read_moves,
         Form.SITUATIONS: lambda item: item.each("situations", one_of(tuple(situations.BY_NAME))),
     }
 )

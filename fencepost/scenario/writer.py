@@ -270,6 +270,6 @@ def _option(form: Form, value: Any) -> Any:
             return format_speed(value)
         case Form.MEMORY:
             return format_size(value)
-        case Form.KINDS | Form.SITUATIONS:
+        case Form.KINDS | Form.SITUATIONS | Form.MOVES:
             return list(value)
     return value

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Collection
 from functools import partial
 
 from nemesis.kinds import CLOCK, DELAY, DISK_SLOW, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
@@ -19,6 +19,7 @@ from nemesis.spec import FaultSpec
 from nemesis.walk import moves
 from nemesis.walk.injections import Injections, now_s
 from nemesis.walk.load import FULL_RATE, LOW_RATE, MANY_GRANTS, QUIET_RATE, Floods, Load
+from nemesis.walk.move_names import RACES
 from nemesis.walk.service_waits import Terrain
 from nemesis.walk.service_watch import ServiceWatch
 
@@ -32,8 +33,6 @@ FLOOD_CALLS = 48
 LOADED_S = 4
 #: Past the end of a search's longest lease.
 JUMP_NS = 120 * 10**9
-
-Race = Callable[[str], Awaitable[None]]
 
 
 class Races:
@@ -60,23 +59,20 @@ class Races:
         self._election_s = 1.0
         self._patience_s = terrain.failover_s / 2
 
-    def deck(self) -> list[Race]:
+    def deck(self) -> list[str]:
         """Return the races in their order. Even a short walk measures an election, and then restarts all nodes."""
-        needs: dict[Race, set[str]] = {
-            self._depose_unawares: {PARTITION},
-            self._restart_voters: {KILL},
-            self._lose_new_leader: {PARTITION, KILL},
-            self._crash_writing_followers: {DISK_STALL, POWER_CUT, KILL},
-            self._crash_under_load: {KILL},
-            self._promote_straggler: {PARTITION, KILL},
-            self._delay_votes: {DELAY},
-            self._deliver_late: {STALL},
-            self._stop: {STOP},
-            self._jump_clock: {CLOCK},
-        }
-        races = list(needs)
+        races = list(RACES)
         races[2:] = self._draws.sample(races[2:], len(races) - 2)
-        return [race for race in races if needs[race].issubset(self._named)]
+        return [race for race in races if RACES[race].issubset(self._named)]
+
+    def lead_in(self, repeated: Collection[str]) -> list[str]:
+        """Return the race that measures an election, if the timing of one of these moves depends on that."""
+        is_timed = not {"restart-voters", "delay-votes"}.isdisjoint(repeated)
+        return ["depose-unawares"] if is_timed and PARTITION in self._named else []
+
+    async def run(self, race: str, leader: str) -> None:
+        """Run one of the `RACES`. Each is the method of its name."""
+        await getattr(self, "_" + race.replace("-", "_"))(leader)
 
     async def _depose_unawares(self, leader: str) -> None:
         """The leader is replaced while it waits for its disk. It gets more calls before it notices, and returns."""
@@ -153,7 +149,7 @@ class Races:
             self._load.hush(())
             await self._watch.any_serves([successor], self._patience_s)
 
-    async def _stop(self, leader: str) -> None:
+    async def _stop_under_load(self, leader: str) -> None:
         """The leader shuts down amid writes, some of which arrive while it hands over."""
         self._load.burst(FULL_RATE)
         await asyncio.sleep(ARRIVAL_S)

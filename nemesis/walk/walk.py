@@ -12,6 +12,7 @@ Faults on a timer let a cluster repair itself between them, so that a damaged no
    decides that. Healing could repair the damage, so the faults stay for as long as in any other stall.
 6. Links and disks are slightly slow throughout, which widens every race. With `steps: races`, the walk instead
    runs each of the `races` once.
+7. Each race or epoch is a *move*, and is announced by its name. A scenario can repeat moves, or skip some.
 
 A stall, a suspect key or the exit of a node ends the walk, with everything healed.
 """
@@ -22,7 +23,7 @@ import asyncio
 import itertools
 import random
 import statistics
-from collections.abc import Awaitable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
@@ -37,8 +38,9 @@ from nemesis.walk import moves, situations
 from nemesis.walk.decks import BRIDGE, DECKS, ISOLATED, PROMPT_CUTS, Aim, dealt
 from nemesis.walk.injections import Injections, now_s
 from nemesis.walk.load import FULL_RATE, LOW_RATE, MANY_GRANTS, QUIET_RATE, Floods, Load, NoFloods
+from nemesis.walk.move_names import Epoch, epoch_of, name_of
 from nemesis.walk.moves import MOVES, Part
-from nemesis.walk.races import Race, Races
+from nemesis.walk.races import Races
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
 from nemesis.walk.situations import LEAVES, InFlight, Leases, Misses, Situation
@@ -53,6 +55,8 @@ FLOOD_CALLS = {InFlight.FEW: 16, InFlight.MANY: 120}
 SETTLE_S = 0.5
 #: A node that is away returns when the leader is lost, and can win the election after that.
 HANDOVERS = 2
+#: After so many draws of skipped moves in a row, the decks have no other.
+DRAWS_MAX = 50
 
 
 class _Absence(NamedTuple):
@@ -75,7 +79,11 @@ class Walk:
         load: Load,
         waits: ServiceWaits,
         floods: Floods | None = None,
+        announce: Callable[[str], object] = lambda _: None,
     ) -> None:
+        self._announce = announce
+        self._repeated = spec.listed(kinds.REPEATED)
+        self._skipped = set(map(name_of, spec.listed(kinds.SKIP)))
         self._spec = spec
         self._terrain = terrain
         self._watch = watch
@@ -90,8 +98,8 @@ class Walk:
         self._restarts, self._early_ends = dealt(decks.restarts, draws), dealt(decks.early_ends, draws)
         self._bursts, self._prompt_cuts = dealt(decks.bursts, draws), dealt(PROMPT_CUTS, draws)
         self._situations = self._deal_situations() if decks.deals_situations else None
-        races = Races(spec.named_kinds, terrain, self._faults, watch, load, self._floods, draws)
-        self._races = races.deck() if steps == kinds.RACES and minority(len(terrain.nodes)) else []
+        self._races = Races(spec.named_kinds, terrain, self._faults, watch, load, self._floods, draws)
+        self._race_deck = self._races.deck() if steps == kinds.RACES and minority(len(terrain.nodes)) else []
         #: The kinds that slow the whole walk a little, instead of being drawn.
         self._slowing = [kind for kind in moves.SLIGHT if kind in spec.named_kinds and decks.is_slowed]
         self._away_max = minority(len(terrain.nodes))
@@ -110,7 +118,7 @@ class Walk:
         self._interrupted: set[str] = set()
         #: The kinds that have not been drawn yet, and the nodes of which one must be lost to measure a failover.
         self._unused = set(spec.named_kinds)
-        self._measures = steps == kinds.FAILOVERS and bool(moves.outages(spec.named_kinds))
+        self._measures = steps == kinds.FAILOVERS and bool(moves.outages(spec.named_kinds)) and not self._repeated
         self._may_lead = set(terrain.nodes if self._measures and terrain.has_leader else ())
         #: The task that heals the latest background fault.
         self._background: asyncio.Task[None] | None = None
@@ -124,10 +132,10 @@ class Walk:
         end_s = now_s() + self._spec.for_ns / 1e9
         async with self._tasks:
             await self._slow_down()
-            for epoch in [partial(self._race, race) for race in self._races] or itertools.repeat(self._epoch):
-                if not (going and (now_s() < end_s or self._owes_measurement())):
-                    break
-                going = await self._goes_on(epoch())
+            upcoming = self._moves()
+            while going and (now_s() < end_s or self._owes_measurement()) and (move := next(upcoming, None)):
+                epoch = epoch_of(move)
+                going = await self._goes_on(self._race(move) if epoch is None else self._epoch(epoch))
             for _ in range(HANDOVERS):
                 going = going and await self._goes_on(self._hand_over())
             await self._faults.end_lasting(*self._slowing)
@@ -137,6 +145,33 @@ class Walk:
         await self._waits.await_survivors()
         return serving
 
+    def _moves(self) -> Iterator[str]:
+        if self._repeated:
+            yield from self._races.lead_in(self._repeated)
+            yield from itertools.cycle(self._repeated)
+        elif self._race_deck:
+            yield from [race for race in self._race_deck if race not in self._skipped] or self._race_deck
+        else:
+            while True:
+                drawn = (self._draw_epoch() for _ in range(DRAWS_MAX))
+                wanted = next((epoch for epoch in drawn if epoch.name not in self._skipped), None)
+                yield (wanted or self._draw_epoch()).move
+
+    def _draw_epoch(self) -> Epoch:
+        kind = self._kind(Part.OUTAGE) if self._measures else self._kind(Part.OUTAGE, Part.HINDRANCE)
+        aim = next(self._aims)
+        shape = next(self._shapes) if kind == kinds.PARTITION and self._away_max else ISOLATED
+        if kind is None or MOVES[kind].part is not Part.OUTAGE or shape != ISOLATED or aim is Aim.ALL:
+            return Epoch(kind, aim, shape)
+        if aim is Aim.SAME and self._away:
+            return Epoch(kind, aim, restarts=next(self._restarts))
+        situation = None
+        if self._situations and self._away_max and kind in LEAVES:  # it chooses among the usual kinds of fault
+            situation = next(self._situations)
+            kind = situation.leaves
+        aim = Aim.LEADER if aim is Aim.SAME else aim
+        return Epoch(kind, aim, shape, situation, next(self._restarts), next(self._early_ends))
+
     async def _goes_on(self, epoch: Awaitable[bool]) -> bool:
         return await epoch and not (self._watch.exited or self._load.has_suspect)
 
@@ -144,9 +179,7 @@ class Walk:
         """Yield the situations that the scenario names, and then others."""
         leases = Leases.END if self._terrain.lease_s else Leases.LAST
         deck = situations.possible(self._spec.named_kinds, leases, floods=not isinstance(self._floods, NoFloods))
-        names = dict(self._spec.options).get(kinds.FIRST, ())
-        assert isinstance(names, tuple)
-        first = [one for name in names if (one := situations.BY_NAME[str(name)]) in deck]
+        first = [one for name in self._spec.listed(kinds.FIRST) if (one := situations.BY_NAME[name]) in deck]
         yield from first
         seen = (pair for one in first for pair in situations.pairs(one.aspects(leases)))
         yield from situations.dealt(deck, leases, self._draws, seen)
@@ -167,13 +200,12 @@ class Walk:
 
     # Epochs
 
-    async def _epoch(self) -> bool:
-        kind = self._kind(Part.OUTAGE) if self._measures else self._kind(Part.OUTAGE, Part.HINDRANCE)
-        aim = next(self._aims)
-        shape = next(self._shapes) if kind == kinds.PARTITION and self._away_max else ISOLATED
+    async def _epoch(self, epoch: Epoch) -> bool:
+        kind, aim, shape = epoch.kind, epoch.aim, epoch.shape
         is_outage = kind is not None and MOVES[kind].part is Part.OUTAGE
         if not await self._prepare(shape, chained=next(self._links) and is_outage and shape != BRIDGE):
             return False
+        self._announce(epoch.move)
         await self._start_background()
         node = self._victim(aim if shape == ISOLATED else Aim.LEADER)
         if kind is None:
@@ -191,35 +223,35 @@ class Walk:
         if shape != ISOLATED:
             return await self._cut_partly(replace(spec, shape=shape), node)
         if aim is Aim.SAME and self._away:
-            await self._take_away(None, node, next(self._restarts))
+            await self._take_away(None, node, epoch.restarts)
             return await self._restart_recovered() and await self._outlast(Misses.FEW)
-        return await self._relay(spec, node)
+        return await self._relay(spec, node, epoch)
 
-    async def _race(self, race: Race) -> bool:
+    async def _race(self, race: str) -> bool:
         await self._await_leader()
         self._draws.shuffle(self._queue)
-        await race(self._victim(Aim.LEADER))
+        self._announce(race)
+        await self._races.run(race, self._victim(Aim.LEADER))
         self._load.hush(())
         return await self._recover()
 
     async def _hand_over(self) -> bool:
         """Pause the leader at the end of a chain. A damaged follower shows nothing, and the keys are soon released."""
-        if not (self._chains and self._away and kinds.PAUSE in self._spec.named_kinds):
+        move = Epoch(kinds.PAUSE).move
+        if not (self._chains and self._away and kinds.PAUSE in self._spec.named_kinds) or move in self._skipped:
             return True
+        self._announce(move)
         node = self._victim(Aim.LEADER)
         await self._take_away(moves.draw(kinds.PAUSE, (node,), self._draws), node, 0)
         return await self._outlast(Misses.FEW)
 
-    async def _relay(self, spec: FaultSpec, node: str) -> bool:
-        """Take the node away entirely. A dealt situation chooses among the usual kinds of fault."""
-        situation = next(self._situations) if self._situations and spec.fault in LEAVES else None
-        if situation is not None:
-            spec = moves.draw(situation.leaves, (node,), self._draws)
-        await self._take_away(spec, node, next(self._restarts), situation)
+    async def _relay(self, spec: FaultSpec, node: str, epoch: Epoch) -> bool:
+        """Take the node away entirely."""
+        situation = epoch.situation
+        await self._take_away(spec, node, epoch.restarts, situation)
         if not await self._restart_recovered():
             return False
-        ends_early = next(self._early_ends)
-        if self._away and ends_early:
+        if self._away and epoch.ends_early:
             await self._watch.any_serves(self._out(), self._draws.uniform(0, 1.5 * self._failover_s))
             self._is_settled = False
             return True

@@ -49,7 +49,7 @@ AREAS = {
         ),
         "fencepost/campaigns/locktest/judging/tolerance.py": ALL,
         "fencepost/findings/accepted.py": only(
-            "is_overdue holds in_force covers matched _taken _accepting_ids of_violation"
+            "is_overdue holds in_force covers matched _taken _accepting_ids _unclaimed of_violation"
         ),
         "fencepost/gates/histories/outcome.py": only("of"),
         "fencepost/gates/suites/acceptances.py": all_but("briefs"),
@@ -66,9 +66,12 @@ AREAS = {
         "fencepost/scenario/model.py": only("covers tolerating is_shown_by accounts_for met_by _excusable"),
     },
     "identity": {
+        "fencepost/campaigns/replays/earlier_builds.py": ALL,
         "fencepost/findings/filing.py": ALL,
         "fencepost/findings/passed_stories.py": ALL,
+        "fencepost/findings/ties.py": ALL,
         "fencepost/results/bugs/bug_marks.py": ALL,
+        "fencepost/results/bugs/needs.py": ALL,
         "fencepost/results/bugs/same_bug.py": ALL,
         "fencepost/results/bugs/signature.py": all_but("when"),
         "fencepost/results/bugs/violations.py": ALL,

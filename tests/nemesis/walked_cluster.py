@@ -28,6 +28,7 @@ class Cluster(OtherLoad):
         #: For each fault, its nodes and those that were already out.
         self.strikes = []
         self.given_up = []
+        self.moves = []
         #: The active faults that the checker ignores, and their kinds at each fault.
         self.slight, self.slowed = {}, []
         #: For each read-back, the nodes that were asked and those that were up.
@@ -111,15 +112,16 @@ class Cluster(OtherLoad):
                 for node, type in itertools.product(sorted(up), ("invoke", "ok")):
                     watch.see(Event(next(positions), 0, self.nodes.index(node), type, "acquire", "k"))
 
-    def walked(self, kinds=("kill",), seconds=120, seed=0, steps="mixed", situations=(), **terms):
+    def walked(self, kinds=("kill",), seconds=120, seed=0, steps="mixed", situations=(), moves=(), skip=(), **terms):
         async def run():
             watch = ServiceWatch(self.nodes, len(self.nodes))
             clients = asyncio.create_task(self.serve(watch))
             options = ("first", tuple(situations)), ("kinds", tuple(kinds)), ("steps", steps)
+            options += ("moves", tuple(moves)), ("skip", tuple(skip))
             spec = FaultSpec("random", for_ns=seconds * 10**9, options=options)
             terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",), **terms)
             waits = ServiceWaits(terrain, watch, self, lambda *event: self.given_up.append(event))
-            await Walk(spec, seed, terrain, self, watch, self, waits, self).run()
+            await Walk(spec, seed, terrain, self, watch, self, waits, self, self.moves.append).run()
             clients.cancel()
 
         event_loop.run(run(), VirtualLoop)

@@ -6,6 +6,7 @@ x-environment: &environment
   PEERS: lock1,lock2,lock3
   SNAPSHOT_ENTRIES: ${SNAPSHOT_ENTRIES:-256}
   BUG: ${BUG:-}
+  COMMIT: ${COMMIT:-}  # stands for a change that has no effect
   RECORDER: ${RECORDER:-}  # tells the benchmark which containers are its own
 
 services:

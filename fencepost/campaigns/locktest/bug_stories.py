@@ -1,7 +1,10 @@
 """Gives each bug that a test, a search or a suite has found in a cluster a short story, which becomes its example.
 
-The stories are tried after the last run, so that neither disturbs the other's timing. A bug keeps its ID, and the run
-that found it stays in its own directory.
+The stories are tried after the last run, so that neither disturbs the other's timing. The run that found a bug stays
+in its own directory. A test's bug keeps its ID, and a search's safety violation is named after its story.
+
+Beside a suite's known bugs, each move or fault that is not yet tied to one needs its own evidence (`findings.ties`): a
+story, and its result on the earlier builds.
 """
 
 from __future__ import annotations
@@ -15,15 +18,20 @@ from pathlib import Path
 from msgspec.structs import replace
 
 import checker
+from checker.grouping import grouped
 from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.attempt import headline
 from fencepost.campaigns.locktest.judging.run_log import RunLog
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest
+from fencepost.campaigns.replays import earlier_builds, edits
+from fencepost.campaigns.replays.earlier_builds import Comparison
 from fencepost.campaigns.replays.reduction import stored
 from fencepost.campaigns.replays.reduction.failed_drafts import FailedDrafts
 from fencepost.campaigns.replays.reduction.stored import BUDGET_S, Reduced, Reduction
+from fencepost.results.bugs import needs
 from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.needs import Needs
 from fencepost.results.diagnosis import clusters, facts, mistakes
 from fencepost.results.entries import bug_entry
 from fencepost.results.lock_test import Failure, LockTestResult
@@ -32,9 +40,13 @@ from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import Scenario
+from fencepost.scenario.reader import read_if_intact
+from fencepost.scenario.reproduces import Reproduces
 
 #: The share of its remaining time that a test gives up for stories, once it has found a bug that needs one.
 SHARE = 0.4
+#: Beside known bugs it gives up at least this many seconds, since a violation without evidence fails the suite.
+TIE_S = 120
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -84,6 +96,11 @@ class BugStories:
         self._stories: dict[str | None, Reduced | str] = {}
         #: In a suite: the directory of each bug's finding, by bug ID.
         self.findings: Mapping[str, Path] = {}
+        #: In a suite: `Filed.earlier`.
+        self.earlier: Mapping[str, Path] = {}
+        #: By the directory of the example that each story replays.
+        self._replays: dict[str, Reduced] = {}
+        self._needs: dict[str | None, Needs] = {}
 
     def wanted(self, result: LockTestResult, log: RunLog, known: Collection[str]) -> list[tuple[Failure, Outcome]]:
         """Return the failures that need a story, one for each entry, with their runs. Those in `known` have one.
@@ -94,47 +111,77 @@ class BugStories:
         wanted = []
         for bug in () if self._needs_none else result.failures:
             new = [part for part in bug.parts if not part.tolerated and part.id not in known]
-            failure = next(iter(new), None)
-            if failure is None or failure.folder not in runs or mistakes.blames_client(failure.mistake):
-                continue
-            if stored.applies_to(runs[failure.folder].scenario):
-                wanted.append((replace(failure, also=tuple(new[1:])), runs[failure.folder]))
+            for failure, *others in grouped(new, self._route).values():
+                if failure.folder not in runs or mistakes.blames_client(failure.mistake):
+                    continue
+                if stored.applies_to(runs[failure.folder].scenario):
+                    wanted.append((replace(failure, also=tuple(others)), runs[failure.folder]))
         return wanted
+
+    def _route(self, failure: Failure) -> str | None:
+        """Return what the failures of an entry have in common that share a story."""
+        if not (self.earlier and failure.trigger):
+            return None
+        return failure.needs.move or failure.trigger.fault
 
     def find(
         self, wanted: list[tuple[Failure, Outcome]], until: float, interrupts: Interrupts, say: Callable[[str], object]
     ) -> None:
         """Reduce the failures, the worst first, until a time on `time.monotonic` or a signal."""
-        shrinker = Shrinker(until, interrupts, say, self._jobs)
         for failure, run in wanted:
             finding = stored.violation(run.results, failure.violated, failure.cited)
             bug = dataclasses.replace(failure.as_bug(self._folder, {}), evidence=finding.to_dict() if finding else {})
-            filed = self.findings.get(bug.id)
-            self._stories[bug.id] = shrinker.story(bug, run.scenario, filed, self._folder.cases.joinpath)
-
-    def write_reports(self, result: LockTestResult) -> None:
-        """Make each story the replay in its failure's directory. Raises OSError."""
-        for failure in result.parts:
-            if not isinstance(story := self._stories.get(failure.id), Reduced):
+            is_comparable = failure.safety and self.earlier and run.scenario.deployment
+            builds = earlier_builds.at_hand(self.earlier, run.folder) if is_comparable else {}
+            kept_s = min(TIE_S, SHARE * (until - time.monotonic())) if builds else 0
+            shrinker = Shrinker(until - kept_s, interrupts, say, self._jobs)
+            story = shrinker.story(bug, run.scenario, self.findings.get(bug.id), self._folder.cases.joinpath)
+            self._stories[bug.id] = story
+            if not failure.safety:
                 continue
-            example = RunFolder(self._folder.path / str(failure.folder))
+            replay = story.scenario if isinstance(story, Reduced) else _moves_of(failure, run)
+            found = dataclasses.replace(needs.of_story(replay), move=failure.needs.move)
+            if builds and replay and not interrupts.first:
+                wanted_bug = replay.reproduces or Reproduces((failure.violated,))
+                comparison = Comparison(replay, wanted_bug, self._folder.path, until, lambda line: say(f"  {line}"))
+                try:
+                    found = comparison.added_to(found, builds)
+                except KeyboardInterrupt as interrupt:
+                    interrupts.first = str(interrupt) or "SIGINT"
+            self._needs[bug.id] = found
+
+    def write_reports(self) -> None:
+        """Make each story that has been applied the replay in its failure's directory. Raises OSError."""
+        for folder, story in self._replays.items():
+            example = RunFolder(self._folder.path / folder)
             if example == story.outcome.folder:
                 stored.write_reports(story.outcome)
             else:
                 story.lend_to(example)
 
     def applied_to(self, result: LockTestResult) -> LockTestResult:
-        return replace(result, failures=list(map(self._retold, result.failures)))
+        retold = replace(result, failures=list(map(self._retold, result.failures)))
+        for before, after in zip(result.parts, retold.parts, strict=True):
+            if isinstance(story := self._stories.get(before.id), Reduced):
+                self._replays[str(after.folder)] = story
+        return retold
 
     def _retold(self, failure: Failure) -> Failure:
         failure = replace(failure, also=tuple(map(self._retold, failure.also)))
         if failure.id not in self._stories:
             return failure
+        failure = replace(failure, needs=self._needs.get(failure.id, failure.needs))
         if isinstance(story := self._stories[failure.id], str):
             return replace(failure, rows=(*failure.rows, ("Story", story)))
         if story.is_reliable and self._is_scripted:
             failure = replace(failure, repeatable=True)
         return _shown_by(failure, story, self._folder.path)
+
+
+def _moves_of(failure: Failure, run: Outcome) -> Scenario | None:
+    """Return the replay that repeats a failure's moves; None if it has none."""
+    replay = read_if_intact(run.folder.repro) if failure.needs.move else None
+    return replay and edits.on_code_of(replay, run.scenario)
 
 
 def _shown_by(failure: Failure, story: Reduced, test: Path) -> Failure:

@@ -32,6 +32,8 @@ class Filed(NamedTuple):
 
     told: Collection[str] = ()
     findings: Mapping[str, Path] = {}
+    #: By ID: the first example of each open bug that has made this cluster unsafe in an earlier suite run.
+    earlier: Mapping[str, Path] = {}
 
 
 #: Files the bugs of a checkpoint as findings.
@@ -82,5 +84,7 @@ class Checkpoints:
 def _symptoms(test: LockTestResult) -> set[Hashable]:
     """Return what can make a finding. Many cases show one bug, and a checkpoint for each would slow the test down."""
     return {
-        (bug.id, part.violated, part.diagnosis and part.diagnosis.name) for bug in test.failures for part in bug.parts
+        (bug.id, part.violated, part.diagnosis and part.diagnosis.name, part.needs.move)
+        for bug in test.failures
+        for part in bug.parts
     }

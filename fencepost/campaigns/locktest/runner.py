@@ -251,6 +251,8 @@ class _Test:
         if timeout is None or (ends := timeout.when()) is None or agenda.deadline_s < self._deadline_s:
             return
         kept_s = min(BUDGET_S, bug_stories.SHARE * agenda.spare_s)
+        if self.checkpoints.filed.earlier:
+            kept_s = max(kept_s, min(bug_stories.TIE_S, agenda.spare_s))
         with contextlib.suppress(RuntimeError):  # the cases have just ended
             timeout.reschedule(ends - kept_s)
             agenda.deadline_s -= kept_s
@@ -264,6 +266,7 @@ class _Test:
         so_far = self._summarize(self._state)
         self.checkpoints.store(self._campaign.replayable(so_far, self.checkpoints.scenario), even_if_known=True)
         self._stories.findings = self.checkpoints.filed.findings
+        self._stories.earlier = self.checkpoints.filed.earlier
         wanted = self._stories.wanted(so_far, log, self.checkpoints.filed.told)
         with self.progress.narrated("trying short stories"):
             self._stories.find(
@@ -309,13 +312,13 @@ class _Test:
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         bug_entries.store(done, folder.path)
         if (retold := self._stories.applied_to(done)) != done:  # the original runs keep their own entries
-            done = retold
+            done = self._tolerance.apply_again(done, retold)
             bug_entries.store(done, folder.path)
         for attempt in (*(run.attempt for run in log.runs), *log.repeated_checks.values()):
             if attempt.relative_to(folder.path) in examples:
                 is_used = any(run.earlier and run.causes for run in log.runs if run.attempt is attempt)
                 case_directories.write_reports(attempt.outcome, on_used_cluster=is_used)
-        self._stories.write_reports(done)
+        self._stories.write_reports()
         write_test(folder, done)
         write_text(folder.report, html_report.render(done, folder.path))
         checked = (run.attempt.outcome.results for run in confirmation.representative_runs(log))

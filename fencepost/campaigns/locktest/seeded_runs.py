@@ -48,7 +48,7 @@ def search(
         return _as_test(without_expectations(scenario, seed), replace(test, search=None, explore=explore))
     nodes = None if scenario.is_deployed else scenario.nodes
     if test.search is not None:
-        spec = replace(spec, kinds=test.search.kinds, until=test.search.until)
+        spec = replace(spec, kinds=test.search.kinds, until=test.search.until, skip=(*test.search.skip, *spec.skip))
         nodes = test.search.nodes or nodes
     return _as_test(without_expectations(scenario, seed), replace(test, search=replace(spec, nodes=nodes)))
 

@@ -7,6 +7,7 @@ from enum import StrEnum
 
 import checker
 from checker.claims import asserted, node_exits
+from checker.severity import is_safety
 from checker.verdict import COVERAGE, NEUTRAL, Results, Verdict
 from fencepost.basics import vocabulary
 from fencepost.basics.exits import Exit
@@ -17,8 +18,10 @@ from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs.analysis import bug_report
 from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.interrupts import TIME_WAS_UP
+from fencepost.scenario import Scenario
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.story import step_name
+from nemesis.kinds import REPEATED
 
 
 class Shown(StrEnum):
@@ -80,12 +83,24 @@ def _ended_early(outcome: Outcome) -> Trial:
 def _violation(outcome: Outcome, results: Results, bug: Reproduces) -> Trial:
     entries = bug_entry.read(outcome.folder.path)
     violated = [*results.violated, *(entry.claim for entry in entries)]
+    unsafe = [entry for entry in entries if entry.safety]
+    if unsafe and any(map(is_safety, bug.checks)) and _leaves_check_to_chance(outcome.scenario):
+        first = min(unsafe, key=lambda entry: entry.claim not in bug.checks)
+        return Trial(outcome, Shown.SAME_BUG, first, tuple(entry for entry in entries if not entry.safety))
     if not _is_same(bug, violated, entries) or _is_another_expectation(results, bug):
         reason = _early_end(outcome, results, bug) or _what_is_missing(outcome, results, bug)
         return Trial(outcome, Shown.OTHER_BUG, None, tuple(entries), reason)
     same = [entry for entry in entries if _is_same(bug, [entry.claim], [entry])]
     own = min(same, key=lambda entry: entry.diagnosis != bug.diagnosis) if same else _new_entry(outcome, results, bug)
     return Trial(outcome, Shown.SAME_BUG, own, tuple(entry for entry in entries if entry not in (own, *same)))
+
+
+def _leaves_check_to_chance(replay: Scenario) -> bool:
+    """Return whether a replay has the faults that its bug needs, under random calls. Any check may then notice it."""
+    if replay.reproduces is None:
+        return False
+    is_shrunk = bool(replay.workload.load and replay.reproduces.seen)
+    return is_shrunk or any(fault.listed(REPEATED) for fault in replay.nemesis)
 
 
 def _is_another_expectation(results: Results, bug: Reproduces) -> bool:

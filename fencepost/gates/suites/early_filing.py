@@ -17,8 +17,8 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.bug_stories import Shrinker
 from fencepost.campaigns.locktest.checkpoints import Filed
 from fencepost.campaigns.replays.reduction import failed_drafts, stored
-from fencepost.findings import storage
-from fencepost.findings.example import has_story
+from fencepost.findings import storage, ties
+from fencepost.findings.example import first_of, has_story
 from fencepost.findings.finding import State
 from fencepost.findings.sightings import STORIES, Replayed
 from fencepost.gates.suites.entry_runner import entry_of
@@ -54,7 +54,22 @@ class EarlyFiling:
         told = {name for name in reproduced if has_story(RunFolder(self.findings / name))}
         names = {shown.bug_id: shown.finding for of_run in update.shown.values() for shown in of_run}
         directories = {bug: self.findings / name for bug, name in names.items()}
-        return Filed({bug for bug, name in names.items() if name in told}, directories)
+        locks = {update.known[name].signature.lock for name in names.values()}
+        earlier = {
+            name: first_of(self.findings / name)
+            for name, bug in update.known.items()
+            if bug.signature.lock in locks and ties.applies_to(bug) and not (bug.first.provisional or bug.is_closed)
+        }
+        return Filed({bug for bug, name in names.items() if name in told}, directories, earlier)
+
+    def known_moves(self) -> dict[str, set[str]]:
+        """Return, by scenario, the moves of the bugs that this suite run has shown. They need no further search."""
+        moves: dict[str, set[str]] = {}
+        for bug in storage.load(self.findings):
+            if bug.last_seen.suite == self.suite:
+                for scenario in bug.scenarios:
+                    moves.setdefault(scenario, set()).update(bug.moves)
+        return moves
 
 
 @dataclass

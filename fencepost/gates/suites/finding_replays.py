@@ -447,4 +447,6 @@ def _length_s(story: Scenario) -> float:
     """Return the least time of a clean run, in seconds. A search that is cut short would pass too easily."""
     if story.test is not None:
         return (story.test.budget_ns or 0) / 1e9
-    return 0 if story.workload.steps or story.place == "sim" else story.time_limit_ns / 1e9
+    if story.workload.steps or story.place == "sim":
+        return 0
+    return next((fault.for_ns for fault in story.nemesis if fault.is_walk), story.time_limit_ns) / 1e9

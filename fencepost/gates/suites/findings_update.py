@@ -30,6 +30,7 @@ from fencepost.results.bugs.signature import Signature
 from fencepost.runs.analysis.outcome import Status
 from fencepost.runs.analysis.result_entry import SuiteRun
 from fencepost.scenario import Scenario, ScenarioError, read
+from nemesis.kinds import RANDOM
 
 
 @dataclass(frozen=True, slots=True)
@@ -299,6 +300,11 @@ def _notes(findings: Sequence[TrackedBug], entries: Mapping[str, Accepted]) -> I
     for finding in (one for one in findings if one.nights[-1].seen):
         entry = entries.get(finding.id)
         if not finding.signature.broad:
+            narrower = _by_needs(finding)
+            if entry is not None and narrower:
+                if entry.signature not in [signature.id for signature in narrower]:
+                    causes[entry.signature] += narrower
+                continue
             if entry is not None and entry.signature not in (finding.id, finding.signature.id):
                 causes[entry.signature].append(finding.signature)
             for further in finding.signatures[1:]:
@@ -307,6 +313,13 @@ def _notes(findings: Sequence[TrackedBug], entries: Mapping[str, Accepted]) -> I
         elif len(finding.narrower) > 1 and (entry is None or entry.signature not in finding.last_seen.causes):
             causes[finding.id] += finding.narrower
     yield from (accepted.narrower_ids(old, narrower) for old, narrower in causes.items())
+
+
+def _by_needs(finding: TrackedBug) -> list[Signature]:
+    """Return the narrower signatures of a bug that an earlier release's search has named by its check."""
+    if finding.signature.needs or RANDOM not in finding.signature.faults:
+        return []
+    return [signature for signature in (finding.by_story, *finding.signatures) if signature and signature.needs]
 
 
 def announce(command: str, found: SuiteFindings, findings: Path) -> Iterator[str]:

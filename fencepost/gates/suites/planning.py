@@ -131,6 +131,8 @@ class Plan:
         self._count = 0
         #: The seconds that repeats must leave at the end, for reducing new bugs.
         self.kept_s = 0.0
+        #: By scenario: the moves that its searches leave out.
+        self.known_moves: Mapping[str, set[str]] = {}
         #: The budget that a verdict needs, once a test has ended without one for lack of time.
         self.needs_minutes = 0
         self._first = list(self._entries)
@@ -318,15 +320,16 @@ class Plan:
             entry = replace(entry, done=self._done[self._lock(place)])
         self.skip(self._count + 1, place)
         self._running[place] += 1
-        return Job(self._count, place, _drawn(entry) if entry.fuzz else entry)
+        return Job(self._count, place, _drawn(entry, self.known_moves) if entry.fuzz else entry)
 
 
-def _drawn(one: SuiteEntry) -> SuiteEntry:
+def _drawn(one: SuiteEntry, known_moves: Mapping[str, set[str]]) -> SuiteEntry:
     """Return a `fuzz` entry with the run for its seed. An invalid one is left to fail when it runs."""
     try:
         if seeded_runs.is_searched_whole(scenario := one.load()):
             # A known bug must not end the night's search for new ones.
-            plan = seeded_runs.search(scenario, one.seed or 0, one.budget_ns, lock_test.SearchSpec(keep_going=True))
+            spec = lock_test.SearchSpec(keep_going=True, skip=tuple(sorted(known_moves.get(scenario.name, ()))))
+            plan = seeded_runs.search(scenario, one.seed or 0, one.budget_ns, spec)
         else:
             plan = seeded_runs.draw(scenario, one.seed or 0)
     except (ScenarioError, UserError):

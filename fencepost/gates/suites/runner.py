@@ -58,6 +58,8 @@ def run(
     budget = ShortBudget(plan, lambda text: console.print(f"warning     {text}", style="yellow", highlight=False))
     budget.check_plan(spent_s())
     new_bugs = NewBugs()
+    if filing is not None:
+        plan.known_moves = filing.known_moves()
 
     def ended(job: Job, entry: SuiteRun) -> None:
         plan.took(job, entry.seconds)
@@ -67,6 +69,7 @@ def run(
         entries.append(replace(entry, variant=plan.variant(job.place)))
         if filing is not None and entry.status is Status.VIOLATION:
             new_bugs.note(job.entry, entry, filing.file([entry]), filing.findings)
+            plan.known_moves = filing.known_moves()
             plan.kept_s = replays_s + sum(new_bugs.needed_s.values())
         reasons = [entry.message, entry.run.get("failure") or "", *(test.problems if test else ())]
         is_full = any(map(disk_space.is_shortage, reasons)) or disk_space.shortage(store)

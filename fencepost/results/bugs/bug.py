@@ -9,6 +9,7 @@ from typing import Any
 
 from fencepost.results.bugs import former_ids
 from fencepost.results.bugs.bug_marks import Mark
+from fencepost.results.bugs.needs import Needs
 from fencepost.results.bugs.signature import Signature
 from fencepost.results.entries.bug_entry import BugEntry
 from nemesis.kinds import RANDOM
@@ -43,6 +44,7 @@ class Bug:
     tolerated: str = ""
     #: What a suite knows about it, such as "NEW".
     label: str = ""
+    needs: Needs = field(default_factory=Needs)
 
     @property
     def id(self) -> str:

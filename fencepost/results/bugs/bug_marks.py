@@ -96,13 +96,15 @@ def weakness(blame: Blame, situation: str) -> Iterator[Mark]:
     for fault in blame.timeline.faults:
         if not fault.took_effect or fault.start > end:
             continue
-        kind = traits(fault.kind)
-        if kind.group in ("disks", "files"):
-            what = "a disk fault"
-        elif kind.effect is Effect.SHIFTS_CLOCK:
-            what = "a clock fault"
-        elif kind.effect is Effect.RESTARTS and len(fault.targets) > 1:
-            what = "a restart of several nodes"
-        else:
-            what = "an outage"
+        what = class_of(fault.kind, len(fault.targets))
         yield Mark(Basis.WEAKNESS, what, f"{blame.finding.claim}: {situation}")
+
+
+def class_of(fault: str, targets: int = 1) -> str:
+    """Return the class of a kind of fault. One bug often shows under several kinds of one class."""
+    kind = traits(fault)
+    if kind.group in ("disks", "files"):
+        return "a disk fault"
+    if kind.effect is Effect.SHIFTS_CLOCK:
+        return "a clock fault"
+    return "a restart of several nodes" if kind.effect is Effect.RESTARTS and targets > 1 else "an outage"

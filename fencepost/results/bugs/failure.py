@@ -18,8 +18,9 @@ from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.bugs import former_ids
 from fencepost.results.bugs.bug import Bug
-from fencepost.results.bugs.bug_marks import Mark, of_diagnosis
+from fencepost.results.bugs.bug_marks import Basis, Mark, of_diagnosis
 from fencepost.results.bugs.checked_calls import CheckedCall
+from fencepost.results.bugs.needs import Needs
 from fencepost.results.bugs.signature import BROAD_TEST_FAILURE, NO_FAULT, TEST_FAILURE, Signature, lock_of
 from fencepost.results.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.results.diagnosis.frames import Source
@@ -91,6 +92,7 @@ class Failure(msgspec.Struct, frozen=True):
     diagnosis: Diagnosis | None = None
     #: The positions in its run's history of the calls that its violation cites.
     cited: tuple[int, ...] = ()
+    needs: Needs = msgspec.field(default_factory=Needs)
 
     def __post_init__(self) -> None:
         force_setattr(self, "severity", str(severity.severity_of(self.violated)))
@@ -137,8 +139,13 @@ class Failure(msgspec.Struct, frozen=True):
         marks = list(self.marks)
         if self.diagnosis is not None and self.safety:  # its story may lack an innocent fault, and so have another
             marks.append(of_diagnosis(self.claim, self.diagnosis.name, self.diagnosis.cause))
+        bug = identify(test, self.violated, trigger, runs, self.former)
+        if bug.is_searched and self.needs.text:
+            broad = former_ids.of_search(bug.signature, (mark.what for mark in marks if mark.basis is Basis.DIAGNOSIS))
+            bug = replace(bug, signature=replace(bug.signature, needs=self.needs.text), former=(*broad, *bug.former))
         return replace(
-            identify(test, self.violated, trigger, runs, self.former),
+            bug,
+            needs=self.needs,
             evidence=Finding(self.violated, Verdict.INVALID, f"{self.title}: {self.message}").to_dict(),
             marks=tuple(dict.fromkeys(marks)),
             entry=BugEntry(self.violated, self.sentence, self.id or "", shown_as=self.shown_claim),

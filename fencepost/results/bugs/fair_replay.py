@@ -13,6 +13,7 @@ from pathlib import Path
 import checker
 from checker import History, Results
 from checker.chance_counts import ANY, FAILOVER, NO_FAULT, ONE_HOLDER, Chances, FaultCounts
+from checker.chances.second_holders import WAITED_NS_MIN
 from checker.claims.catalog import CATALOG
 from checker.history import Event
 from checker.operations import LOST, Operation, is_answered
@@ -75,9 +76,31 @@ def _is_turned_down(across: Sequence[str], history: History) -> bool:
             other.f == "release" and call.index < other.index < call.end for other in others
         ):
             return True  # it waited for the holder, though too briefly to count
+        if _was_kept_waiting(call, history, timeline):
+            return True
         is_rival = any(other.end < call.index for other in others)
         # Only a new leader's answer shows what it has forgotten.
         is_owed_an_answer = is_rival and FAILOVER in across
         if not (is_answered(call) or is_owed_an_answer) and timeline.during(call.invoke.time, call.last_time):
             return True
     return False
+
+
+def _was_kept_waiting(rival: Operation, history: History, timeline: Timeline) -> bool:
+    """Return whether an acquire waited for a held lock at a node that was serving, although a fault lasted elsewhere.
+
+    Without a grant from that node since the last fault began, the wait may have been one for an election.
+    """
+    if not is_answered(rival):
+        return False
+    since = max((fault.start for fault in timeline.faults if fault.start < rival.end), default=0)
+    grants = [call for call in history.operations if (call.f, call.outcome) == ("acquire", "ok")]
+    served = [call.last_time for call in grants if call.node == rival.node and call.index > since]
+    holder = next((call for call in reversed(grants) if call.key == rival.key and call.end < rival.index), None)
+    if holder is None or not served:
+        return False
+    releases = (
+        call.invoke.time for call in history.by_key[rival.key] if call.f == "release" and call.index > holder.end
+    )
+    until_ns = min(rival.last_time, holder.invoke.time + (holder.lease_ns or 0), *releases)
+    return max(rival.invoke.time, min(served)) + WAITED_NS_MIN < until_ns

@@ -79,6 +79,14 @@ def of_cases(claim: str, whole_runs: Iterable[list[Signature]], *, faultless: bo
     return sorted(fitting, key=lambda one: (one.claim != claim, one.id))
 
 
+def of_search(broad: Signature, diagnoses: Iterable[str]) -> list[Signature]:
+    """Return the signatures of a search's safety violation from when they had its check, and not what it needs.
+
+    A suite added the diagnosis if a bug with another one had the ID already.
+    """
+    return [broad, *(replace(broad, situation=f"{broad.situation}, {name}") for name in diagnoses if name)]
+
+
 def covers(stored: Signature, former: Signature) -> bool:
     """Return whether a finding that an earlier release stored took in the violations with the signature `former`."""
     # A search's first finding about safety took in all others, with or without a fault.

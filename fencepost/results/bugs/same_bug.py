@@ -6,6 +6,7 @@ twice, and merging too much hides a bug behind another. How much can be compared
 - Within one test, each has a rerun that isolates its cause. `WITHIN_A_TEST` compares their `Clues`.
 - Within one run, the faults are partly chance. `within_a_run` compares signatures and marks.
 - Across runs, only bug IDs and marks (`bug_marks`) outlast a change of seed or code. See `across_runs` and `rules_out`.
+- A cluster's safety violation is a known bug only by what it `needs`; see `findings.ties`.
 - A search must sort a violation at once, and has only a key for it. See `key_in_search` and `key_of_entry`.
 
 Grouping never changes an ID, and an accepted ID covers only milder ones. The IDs of earlier releases are not a matter
@@ -361,6 +362,8 @@ def across_runs(known: Bug, seen: Bug) -> bool:
     """Return whether two runs of a scenario show one bug: by a mark, or else by an ID without different mistakes."""
     if not known.cases and not seen.cases:  # the faults in a run's IDs are partly chance, so only the checks compare
         return any(part.claim == seen.claim for part in known.parts)
+    if known.signature.needs and seen.signature.needs:
+        return not _routes(known).isdisjoint(_routes(seen))
     if has_other_diagnosis(known.all_marks, seen.all_marks):
         return False
     if share_a_mark(known.all_marks, seen.all_marks):
@@ -368,6 +371,10 @@ def across_runs(known: Bug, seen: Bug) -> bool:
     ids = {name for part in seen.parts for name in (part.id, *part.former_ids)}
     same_id = any(part.id in ids for part in known.parts)
     return same_id and not _contradict(known.all_marks, seen.all_marks, Basis.MISTAKE)
+
+
+def _routes(bug: Bug) -> set[str]:
+    return {route for part in bug.parts for route in (part.needs.story, part.needs.move) if route}
 
 
 def covers(known: Bug, seen: Bug) -> bool:

@@ -39,6 +39,8 @@ class Signature:
     #: The client call and the request at fault, where they are known.
     call: str = ""
     request: str = ""
+    #: Of a search's safety violation: its story or move (`needs`). Only that and the lock then make its ID.
+    needs: str = ""
 
     @staticmethod
     def of(results: Mapping[str, Any], system: str, library: str = "") -> Signature | None:
@@ -58,6 +60,8 @@ class Signature:
         """A short, stable name. The leading letter keeps YAML from reading it as a number."""
         optional = filter(None, (self.library, self.situation, self.call, self.request))
         parts = (self.claim, self.kind, *self.faults, self.system, *optional)
+        if self.needs:
+            parts = (self.needs, *self.lock)
         return "f" + hashlib.sha256("\n".join(parts).encode()).hexdigest()[:7]
 
     @property
@@ -70,6 +74,8 @@ class Signature:
 
     def covers(self, other: Signature) -> bool:
         """Return whether a violation with the signature `other` is another occurrence of this finding."""
+        if self.needs or other.needs:
+            return self.id == other.id
         if not self.faults:
             return other == self
         if not self.request:  # the request belongs to one of the additional faults
@@ -79,6 +85,8 @@ class Signature:
     @property
     def when(self) -> str:
         """The circumstances for a reader, such as "during a fault (partition)"."""
+        if self.needs:
+            return self.needs
         at = " in ".join(filter(None, (self.request, self.call)))
         faults = ", ".join(fault for fault in self.faults if fault not in self.situation)
         situation = f"{self.situation} ({faults})" if self.situation and faults else self.situation or faults

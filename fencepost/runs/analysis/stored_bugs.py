@@ -77,7 +77,9 @@ def _with_example(bug: Bug) -> Bug:
     example = RunFolder(bug.folder)
     if not example.test.exists():
         bug = replace(bug, evidence=evidence(example, bug.claim))
-    entry = next((entry for entry in bug_entry.read(bug.folder) if entry.id == bug.id), bug.entry)
+    entry = next(
+        (entry for entry in bug_entry.read(bug.folder) if (entry.id, entry.claim) == (bug.id, bug.claim)), bug.entry
+    )
     return replace(bug, entry=entry, also=tuple(map(_with_example, bug.also)))
 
 

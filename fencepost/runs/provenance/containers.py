@@ -61,8 +61,12 @@ def store(scenario: Scenario, place: object, folder: RunFolder) -> dict[str, Any
     if root is not None:
         _copy_mounted_files(scenario, project, Path(scenario.deployment.files[0]), folder)
     stored_compose_file(folder).parent.mkdir(parents=True, exist_ok=True)
-    write_text(stored_compose_file(folder), yaml.dump(_relative(project, root), Dumper=_Dumper, allow_unicode=True))
+    write_text(stored_compose_file(folder), dump(_relative(project, root)))
     return None if root is None else {"path": str(root), **replay_code_lookup.location(root)}
+
+
+def dump(project: Mapping[str, Any]) -> str:
+    return yaml.dump(project, Dumper=_Dumper, allow_unicode=True)
 
 
 def _copy_mounted_files(scenario: Scenario, project: Mapping[str, Any], compose_file: Path, folder: RunFolder) -> None:

@@ -7,7 +7,10 @@ from collections.abc import Iterator
 from cluster.registry import UnknownNameError
 from fencepost.scenario import fault_plan
 from fencepost.scenario.model import Scenario
+from nemesis.kinds import REPEATED
+from nemesis.partition_shapes import minority
 from nemesis.spec import Problem
+from nemesis.walk.move_names import RACES, kinds_of
 
 
 def problems(scenario: Scenario) -> Iterator[Problem]:
@@ -24,3 +27,8 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
         unusable = [kind for kind in spec.named_kinds if kind not in usable]
         if unusable or not spec.named_kinds:
             yield Problem(f"{field}.kinds", ", ".join(unusable) or "none", f"some of {', '.join(usable)}")
+        for move in spec.listed(REPEATED):
+            if missing := sorted(kinds_of(move) - set(spec.named_kinds)):
+                yield Problem(f"{field}.{REPEATED}", move, f"{' and '.join(missing)} in `kinds` for that move")
+            elif move in RACES and not minority(scenario.nodes):
+                yield Problem(f"{field}.{REPEATED}", move, "three or more nodes for that move")

@@ -83,9 +83,10 @@ def test_two_holders_beside_a_known_stale_read_get_their_own_replay(claim, diagn
     assert {read(file).name for file in tmp_path.glob("findings/*/repro.yaml")} == {"read on 1", "kill on 1"}
 
 
-def test_a_case_shows_the_bug_that_a_search_has_found(failure, searched, tmp_path):
+@pytest.mark.parametrize(("build", "expected"), [("1", (0, 1)), ("2", (1, 2))])
+def test_a_case_shows_a_search_s_bug_only_on_its_build(build, expected, failure, searched, tmp_path):
     night(tmp_path, searched(LOST))
-    assert outcome(tmp_path, failure("kill", OUTAGE, LOST, build="2")) == (0, 1)
+    assert outcome(tmp_path, failure("kill", OUTAGE, LOST, build=build)) == expected
 
 
 def test_seven_nights_with_two_bugs_that_share_a_case_and_an_id(failure, tmp_path):

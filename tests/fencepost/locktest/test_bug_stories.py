@@ -115,7 +115,7 @@ def test_a_story_becomes_the_example_of_its_bug_only(tmp_path):
 def test_a_story_that_violates_another_check_becomes_only_the_replay(tmp_path):
     test = FailedTest(tmp_path)
     result = test.reduced([story_of(tmp_path, Story().stale_token(2), "fencing"), None])
-    test.stories.write_reports(result)
+    test.stories.write_reports()
     assert (result.failures[0].folder, read(test.run.folder.repro).name) == (test.place, "story")
 
 

@@ -211,6 +211,7 @@ VALUES: dict[Form, st.SearchStrategy[Value]] = {
     Form.ORDINAL: st.integers(1, 9),
     Form.PATTERN: st.sampled_from(["*", "log", "snap/*"]),
     Form.CLOCK: st.sampled_from(["lease", "wall"]),
+    Form.MOVES: st.lists(st.sampled_from(["no-outage", "no-outage+early"]), min_size=1).map(tuple),
     Form.SITUATIONS: st.lists(st.sampled_from(sorted(situations.BY_NAME)), min_size=1).map(tuple),
     Form.KINDS: st.lists(st.sampled_from(sorted(set(KINDS) - {"random"})), unique=True, min_size=1).map(tuple),
 }

@@ -32,6 +32,14 @@ def resolve(file: Path, environment: Mapping[str, str]) -> Document:
     return project
 
 
+def has_images(file: Path) -> bool:
+    """Return whether this machine has the very images that a stored project ran on."""
+    recorded = {str(service.get("x-image-id")) for service in yaml.safe_load(file.read_bytes())["services"].values()}
+    with contextlib.suppress(PlaceError), contextlib.closing(engine.connect()) as client, engine.explained(file.name):
+        return all(engine.has_image(client, image) for image in recorded)
+    return False
+
+
 def _image(service: Document) -> str:
     """Return the recorded image's ID, unless this machine has only another image under the service's tag."""
     recorded = str(service.get("x-image-id"))

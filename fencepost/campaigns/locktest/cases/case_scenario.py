@@ -75,8 +75,8 @@ class Cause(NamedTuple):
     circumstance: str = ""
     ending: str = ""
     panic: str = ""
-    #: In a search: its diagnosis, if the first sighting with this bug ID had another. It is not part of the ID.
-    diagnosis: str = ""
+    #: Of a safety violation in a search: the move during which it showed.
+    move: str = ""
     #: Whether its lock state extends a plainer one, so that it may be only another route to that state's bug.
     extends: bool = False
 

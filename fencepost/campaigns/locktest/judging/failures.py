@@ -23,6 +23,7 @@ from fencepost.campaigns.locktest.judging import confirmation, failure_marks, ro
 from fencepost.campaigns.locktest.judging.attempt import Attempt, headline
 from fencepost.campaigns.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.results.bugs.failure import Trigger
+from fencepost.results.bugs.needs import Needs
 from fencepost.results.bugs.same_bug import Clues
 from fencepost.results.diagnosis import facts, mistakes, observations
 from fencepost.results.diagnosis.blame import Blame
@@ -98,6 +99,7 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
         stale_token=blame.stale_token,
         cited=tuple(call.index for call in finding.operations),
         repeatable=failure_marks.is_repeatable(cause, example, runs),
+        needs=Needs(cause.move),
     )
     used_cluster = bool(example.earlier) or cause.fault == RANDOM
     failure, telling_line = _diagnosed(failure, attempt, blame, root, used_cluster=used_cluster)

@@ -48,6 +48,13 @@ class Tolerance:
         notes = [*result.notes, *(accepted.narrower_ids(old, causes) for old, causes in broad.items()), *split]
         return replace(result, failures=failures, unconfirmed=unconfirmed, notes=notes)
 
+    def apply_again(self, before: LockTestResult, retold: LockTestResult) -> LockTestResult:
+        """Return the result of a search with the IDs that its stories give. Those of a test stay as they are."""
+        if retold.search is None:
+            return retold
+        outdated = self.apply(replace(before, notes=[])).notes
+        return self.apply(replace(retold, notes=[note for note in retold.notes if note not in outdated]))
+
 
 def _with_milder_symptoms(bug: Failure) -> Failure:
     """Return a bug in which each symptom that is milder than a tolerated one is tolerated too."""

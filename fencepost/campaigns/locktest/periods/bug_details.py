@@ -1,4 +1,4 @@
-"""Adds to each failure of a search what it needs, what came before it, and a search that replays it."""
+"""Adds to each failure of a search what it needs, what came before it, and the moves or the search that replay it."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ from fencepost.results.lock_test import Failure, LockTestResult
 from fencepost.scenario import Scenario, schema
 from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.writer import dump_repro
+from nemesis.walk.move_names import name_of
 
 #: A replay may take this many times the usual time. If sightings are independent, 1 in 150 would need longer.
 REPLAY_PATIENCE = 5
@@ -38,11 +39,16 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
         attempt = attempts[str(failure.folder).rpartition("/")[2]]
         reduction = searcher.log.reduction_of(failure)
         usual_s = searcher.boot_s + reduction.usual_s(searcher.log.seconds)
-        replay = _replay(scenario, failure.claim, reduction.kinds, usual_s)
+        if (moves := searcher.log.moves.get((attempt.outcome.folder.path, failure.claim))) is not None:
+            replay = moves.replay(f"moves.{failure.id}")
+            rows = [("Moves", f"{', then '.join(map(name_of, moves.moves))}; its replay repeats them")]
+        else:
+            replay = _replay(scenario, failure.claim, reduction.kinds, usual_s)
+            # A period's further symptoms share its replay, although they may have followed later faults.
+            is_main = failure in (*result.failures, *result.unconfirmed)
+            shared = "" if is_main else ". That counts all symptoms of this bug"
+            rows = [("Needs", _needs(reduction, searcher, usual_s) + shared)]
         replays.setdefault(attempt.outcome.folder.repro, {})[failure.claim] = replay
-        # A period's further symptoms share its replay, although they may have followed later faults.
-        shared = "" if failure in (*result.failures, *result.unconfirmed) else ". That counts all symptoms of this bug"
-        rows = [("Needs", _needs(reduction, searcher, usual_s) + shared)]
         failure = _in_context(failure, attempt)
         failure = replace(failure, message=_GENERATED_KEYS.sub("", failure.message))
         return replace(failure, rows=(*rows, *failure.rows), also=tuple(map(with_details, failure.also)))

@@ -22,6 +22,7 @@ from fencepost.campaigns.locktest.periods import abandoned_keys, modes, periods
 from fencepost.campaigns.locktest.periods.abandoned_keys import Abandoned, AbandonedKeys, Taken
 from fencepost.campaigns.locktest.periods.bounds import Measurements
 from fencepost.campaigns.locktest.periods.modes import Mode
+from fencepost.campaigns.locktest.periods.recorded_moves import RecordedMoves
 from fencepost.campaigns.locktest.periods.situation_counts import SituationCounts
 from fencepost.scenario import Scenario
 from nemesis.kinds import RANDOM
@@ -52,6 +53,7 @@ class Cluster:
     last_calls: Sequence[Event] = ()
     #: The mode of its latest period with faults.
     mode: Mode | None = None
+    last_moves: RecordedMoves | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from checker.bounds import CALL_S, GRACE_NS
@@ -130,6 +130,15 @@ def draw(
     limit_s = seconds + 4 * (bounds.progress_s + CALL_S) + 5 * (bounds.recovery_s + CALL_S)
     faults = (walk(named, seconds, mode.steps),)
     return replace(_on_used_cluster(plan, period, bounds), nemesis=faults, time_limit_ns=to_ns(limit_s))
+
+
+def skipping(period: Scenario, moves: Collection[str]) -> Scenario:
+    """Return the period with a walk that leaves out these moves."""
+    if not (moves and period.nemesis):
+        return period
+    (spec,) = period.nemesis
+    options = sorted((*spec.options, (kinds.SKIP, tuple(sorted(moves)))))
+    return replace(period, nemesis=(replace(spec, options=tuple(options)),))
 
 
 def quiet(plan: Plan, draws: random.Random, bounds: Bounds, lease_ms: int) -> Scenario:

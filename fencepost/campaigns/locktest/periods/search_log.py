@@ -13,18 +13,18 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from pathlib import Path
 
-from checker import Finding
 from checker.claims import release_answers
 from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety
 from fencepost.basics.atomic_files import masked_json
 from fencepost.campaigns.locktest.cases.case_scenario import Cause
-from fencepost.campaigns.locktest.judging import confirmation, doubts, failure_marks, root_causes, triggers
+from fencepost.campaigns.locktest.judging import confirmation, doubts, root_causes, triggers
 from fencepost.campaigns.locktest.judging.attempt import Attempt, headline
 from fencepost.campaigns.locktest.judging.run_log import Run, RunLog
+from fencepost.campaigns.locktest.periods import recorded_moves
+from fencepost.campaigns.locktest.periods.recorded_moves import RecordedMoves
 from fencepost.campaigns.locktest.periods.reduction import Kinds, Reduction, listed
 from fencepost.results.bugs.same_bug import SearchKey, family_of, key_in_search
-from fencepost.results.diagnosis.clusters import diagnose
 from fencepost.results.lock_test import Failure
 
 #: Has a line for each period with a violation, as soon as it is checked.
@@ -48,7 +48,10 @@ class SearchLog:
         self.settled: list[str] = []
         self._doubted = self._exempted = 0
         self._shown: Counter[Hashable] = Counter()
-        self._first_diagnoses: dict[Cause, str] = {}
+        #: The names of the moves that have led to a safety violation.
+        self.unsafe_moves: set[str] = set()
+        #: By a period's directory and a claim that it violated.
+        self.moves: dict[tuple[Path, str], RecordedMoves] = {}
 
     @property
     def runs(self) -> list[Run]:
@@ -62,13 +65,13 @@ class SearchLog:
         assert failure.trigger is not None
         return self.reductions[key_in_search(failure.claim, failure.trigger.situation)]
 
-    def add(self, attempt: Attempt, earlier: Sequence[str]) -> None:
-        """Take a period. `earlier` has the kinds of fault that its cluster had before it, the latest first."""
+    def add(self, attempt: Attempt, earlier: Sequence[str], last_moves: RecordedMoves | None = None) -> None:
+        """Take a period. Before it, its cluster had the `earlier` kinds of fault, latest first, and `last_moves`."""
         self._log.count_answers(attempt)
         self.seconds += attempt.seconds
         self.faults += len(attempt.evidence.timeline.faults)
         if attempt.violations:
-            self._add_violation(attempt, earlier)
+            self._add_violation(attempt, earlier, last_moves)
         elif self._log.of(attempt.case.name):
             self._add_repeat(attempt)
         elif self._is_news(attempt):
@@ -108,10 +111,10 @@ class SearchLog:
             log.remove([repeat])
             self._discard(attempt)
 
-    def _add_violation(self, attempt: Attempt, earlier: Sequence[str]) -> None:
+    def _add_violation(self, attempt: Attempt, earlier: Sequence[str], last_moves: RecordedMoves | None) -> None:
         log = self._log
         causes = root_causes.in_search(attempt, used_cluster=bool(earlier))
-        causes = {self._by_diagnosis(cause, attempt, finding): finding for cause, finding in causes.items()}
+        causes = {self._by_move(cause, attempt, last_moves): finding for cause, finding in causes.items()}
         known = confirmation.by_cause(log)
         run = Run(attempt, causes, confirmation.repeated_by(log, attempt, causes))
         unconfirmed = run.confirms is not None and not confirmation.is_confirmed(log, run.confirms)
@@ -139,13 +142,18 @@ class SearchLog:
             reduction.suspects = suspects
         return reduction.example is run
 
-    def _by_diagnosis(self, cause: Cause, attempt: Attempt, finding: Finding) -> Cause:
-        """Return a cause of its own for each further diagnosis, or a known bug would delete a new one's period."""
+    def _by_move(self, cause: Cause, attempt: Attempt, last_moves: RecordedMoves | None) -> Cause:
+        """Return an unsafe cause with its move, or a known bug would delete a new one's period."""
+        if not cause.proves_itself or cause.circumstance == root_causes.BEFORE_ANY_FAULT:
+            return cause
+        moves = recorded_moves.until(attempt, first_shown_s(attempt, cause.claim)) or last_moves
+        if moves is None:
+            return cause
+        self.moves[attempt.outcome.folder.path, cause.claim] = moves
         if not cause.safety:
             return cause
-        diagnosis = diagnose(finding, attempt.evidence.history, attempt.promises)
-        name = failure_marks.of_diagnosis(attempt, finding, diagnosis)[0].what
-        return cause if self._first_diagnoses.setdefault(cause, name) == name else cause._replace(diagnosis=name)
+        self.unsafe_moves.add(moves.last)
+        return cause._replace(move=moves.last)
 
     def _write_sighting(self, attempt: Attempt, kinds: Kinds) -> None:
         sighting = {

@@ -34,7 +34,7 @@ from fencepost.campaigns.locktest.clusters.cases import Plan, cluster_of
 from fencepost.campaigns.locktest.judging import confirmation
 from fencepost.campaigns.locktest.judging.attempt import Attempt, headline
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, with_nodes
-from fencepost.campaigns.locktest.periods import modes, periods, quorum
+from fencepost.campaigns.locktest.periods import modes, periods, quorum, recorded_moves
 from fencepost.campaigns.locktest.periods.abandoned_keys import AbandonedKeys
 from fencepost.campaigns.locktest.periods.next_period import CLUSTER_PERIODS_MAX, Chooser, Cluster, Period
 from fencepost.campaigns.locktest.periods.periods import SHORTEST_S
@@ -236,7 +236,7 @@ class Searcher:
                 is_by_design = await self._is_by_design(attempt, process)
             finally:  # if the search ends while it measures the quorum, the stall stays undecided
                 if not is_by_design:
-                    self.log.add(attempt, cluster.had)
+                    self.log.add(attempt, cluster.had, cluster.last_moves)
             if is_by_design:
                 return
             self._errors = self._errors + 1 if attempt.error else 0
@@ -245,6 +245,7 @@ class Searcher:
             if _may_be_damaged(attempt) and (is_repeat or not _doubts_only_demands(period, attempt)):
                 return
             cluster.had = kinds_until(attempt, cluster.had)
+            cluster.last_moves = recorded_moves.until(attempt) or cluster.last_moves
             cluster.last_calls = last_calls(attempt) if self.plan.resilient else ()
 
     async def _is_by_design(self, attempt: Attempt, process: worker.Worker) -> bool:
@@ -299,7 +300,11 @@ class Searcher:
             return None
         else:
             self._periods_left -= 1
-        return self._chooser.with_faults(cluster, number, self._spare_s(), self.totals.faults, self.totals.in_doubt())
+        period = self._chooser.with_faults(cluster, number, self._spare_s(), self.totals.faults, self.totals.in_doubt())
+        # A violation ends its cluster, so a move that is known to cause one would keep the search from the others.
+        # But a trial may need that very move to confirm its symptom.
+        skipped = set(self.spec.skip) if cluster.is_trial else {*self.spec.skip, *self.log.unsafe_moves}
+        return replace(period, case=replace(period.case, scenario=periods.skipping(period.case.scenario, skipped)))
 
     def conclude(self, *, hurried: bool) -> list[Gap]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
@@ -313,6 +318,8 @@ class Searcher:
                 omissions.not_tested(kind, reason, blocks=self.spec.kinds is not None)
         if self._errors >= ERRORS_MAX:
             self.problems.append(Gap(Kind.FAILED, f"the search gave up after {self._errors} errors in a row"))
+        if self.spec.skip:
+            omissions.note(f"the search avoided the moves of known bugs: {', '.join(self.spec.skip)}")
         if settled := self.log.settled:
             where = ", ".join(settled[:3]) + ", ..." * (len(settled) > 3)
             omissions.note(f"{counted(len(settled), 'period')} had no verdict, but passed when repeated: {where}")
@@ -326,7 +333,8 @@ class Searcher:
             return
         self.totals.add(attempt)
         if attempt.violations:
-            self.log.add(attempt, self._unfinished[attempt.case.name].had)
+            cluster = self._unfinished[attempt.case.name]
+            self.log.add(attempt, cluster.had, cluster.last_moves)
         elif (outage := _given_up(attempt)) is not None:
             message = f"the search ended during an outage in {attempt.outcome.folder.path}: {headline(outage)}"
             self.problems.append(Gap(Kind.INCOMPLETE, message))

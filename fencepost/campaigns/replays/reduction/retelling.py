@@ -17,6 +17,7 @@ from typing import Any
 
 from checker.operations import LOST
 from checker.timeline import NANOSECONDS
+from cluster.quantities import NS_PER_MS
 from fencepost.campaigns.replays.reduction.outline import TURNS_MAX, Call, Election, Fault, Outline, Writes
 from fencepost.scenario import Expectation, Scenario, adapters, brief
 from fencepost.scenario.workload import LIBRARY_PLACEHOLDER, PLACEHOLDER, SCRIPT_RATE
@@ -256,7 +257,7 @@ class _Story:
             # A correct lock grants it too, once the renewals have failed or ended.
             renewals_ns = max((self._series_ns(other) for other in outline.calls if other.repeats), default=0)
             return replace(step, retry_ns=step.retry_ns + renewals_ns, needs=(GRANTED,))
-        step = replace(step, needs=(ANSWERED,))
+        step = replace(step, needs=(ANSWERED,), value=self._with_short_wait(call))
         waited_s = self._since_last_fault_s(call)
         was_refused_first = call.end_s - waited_s < call.refused_s
         if (outlived or was_refused_first) and waited_s >= GRAIN_S and not outline.paced:
@@ -266,6 +267,16 @@ class _Story:
             # One answer decides, and many services end leases only at their next periodic sweep.
             step = replace(step, at_ns=_rounded_ns(GRAIN_S))
         return step
+
+    def _with_short_wait(self, call: Call) -> tuple[tuple[str, Any], ...]:
+        """Return a wrong grant's arguments with only the wait that it needed, so that a correct lock refuses it."""
+        outline = self._outline
+        if outline.paced:  # the call begins when it did, perhaps before its fault
+            return call.value
+        changes_s = [won.time_s for won in outline.elections] + [fault.start_s for fault in outline.faults]
+        waited_s = call.end_s - max(time_s for time_s in (call.start_s, *changes_s) if time_s <= call.end_s)
+        needed_ms = _rounded_ns(PATIENCE * waited_s) // NS_PER_MS if waited_s >= GRAIN_S else 0
+        return tuple((name, min(value, needed_ms) if name == "wait_ms" else value) for name, value in call.value)
 
     def _wait(self, after: tuple[str, ...], seconds: float) -> str:
         """Add a step that ends some time after these events, and return its name."""

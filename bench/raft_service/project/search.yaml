@@ -1,0 +1,2 @@
+suite: search
+scenarios: [{fuzz: locksvc}]

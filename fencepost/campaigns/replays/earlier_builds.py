@@ -1,0 +1,114 @@
+"""Runs a new replay on the builds that first showed the known bugs, to see whether a later change has caused its bug.
+
+A finding stores its Compose project with the IDs of its images. The build is *at hand* if Docker still has those, the
+project needs no secret, and the client's code is unchanged, since today's client makes the calls. A run counts only if
+its own record shows that it had the earlier code.
+"""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import yaml
+
+from fencepost.basics.atomic_files import write_text
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.replays.reduction.trials import Attempt
+from fencepost.campaigns.replays.trial import Shown
+from fencepost.findings.sightings import have_same_code
+from fencepost.results.bugs.needs import Needs
+from fencepost.results.evidence import SAMPLE
+from fencepost.runs.interrupts import SIGNALS, terminable
+from fencepost.runs.provenance import containers
+from fencepost.runs.store import layout
+from fencepost.scenario import Scenario, container_replay
+from fencepost.scenario.replay_code_lookup import stored_compose_file
+from fencepost.scenario.reproduces import Reproduces
+
+_RESULTS = {Shown.SAME_BUG: "it fails there too", Shown.NOTHING: "it passes there, so this is another bug"}
+
+
+def at_hand(examples: Mapping[str, Path], now: RunFolder) -> dict[str, RunFolder]:
+    """Return those first examples of bugs whose build differs from that of the run `now`, and can still run."""
+    from cluster.places.docker.compose import recorded_project  # the Docker SDK is slow to import
+
+    found = {}
+    for name, path in examples.items():
+        example = RunFolder(path)
+        file = stored_compose_file(example)
+        if have_same_code(example, now) or not _has_same_client(example, now):
+            continue
+        if container_replay.is_complete(file) and recorded_project.has_images(file):
+            found[name] = example
+    return found
+
+
+def _has_same_client(example: RunFolder, now: RunFolder) -> bool:
+    files = (part for part in example.components() if part.kind == "file")
+    return all(any(map(part.same_code, now.components())) for part in files)
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """The runs of the `replay` of a `bug`, in the directory `scratch`, until a time on `time.monotonic`."""
+
+    replay: Scenario
+    bug: Reproduces
+    scratch: Path
+    until: float
+    say: Callable[[str], object]
+
+    def added_to(self, needs: Needs, builds: Mapping[str, RunFolder]) -> Needs:
+        """Return the needs with the replay's result on each build. Raises KeyboardInterrupt, OSError."""
+        shown: dict[str, Shown] = {}
+        for name, example in builds.items():
+            twin = next((other for other in shown if have_same_code(builds[other], example)), None)
+            shown[name] = shown[twin] if twin else self._on(example)
+            self.say(f"on the build that first showed {name}: {_RESULTS.get(shown[name], 'no result in time')}")
+        fails = tuple(name for name in shown if shown[name] is Shown.SAME_BUG)
+        passes = tuple(name for name in shown if shown[name] is Shown.NOTHING)
+        return replace(needs, fails_beside=fails, passes_beside=passes)
+
+    def _on(self, example: RunFolder) -> Shown:
+        """Return SAME_BUG if a run shows the bug, NOTHING if one is clean, and otherwise NO_VERDICT."""
+        shown = Shown.NO_VERDICT
+        with tempfile.TemporaryDirectory(prefix=".trials-", dir=self.scratch, ignore_cleanup_errors=True) as store:
+            earlier = _on_build_of(example, self.replay, Path(store, "project").absolute())
+            run_s = 0.0
+            for seed in range(earlier.seed, earlier.seed + SAMPLE):
+                if time.monotonic() + run_s >= self.until:
+                    break
+                with terminable(SIGNALS), layout.keeping_latest():
+                    ran = Attempt(self.bug, Path(store), self.until).run(replace(earlier, seed=seed))
+                if isinstance(ran, str):
+                    self.say(f"the earlier build cannot run ({ran})")
+                    break
+                trial, run_s = ran
+                if trial.outcome.signal is not None:
+                    raise KeyboardInterrupt(trial.outcome.signal)
+                if not have_same_code(example, trial.outcome.folder):
+                    self.say("the earlier build could not be restored exactly")
+                    break
+                if trial.shown is Shown.SAME_BUG:
+                    return Shown.SAME_BUG
+                if trial.shown is Shown.NOTHING:
+                    shown = Shown.NOTHING
+        return shown
+
+
+def _on_build_of(example: RunFolder, replay: Scenario, folder: Path) -> Scenario:
+    """Return the replay on a copy of the stored project in `folder`. A tag may have moved, so IDs name the images."""
+    assert replay.deployment is not None
+    stored = stored_compose_file(example)
+    shutil.copytree(stored.parent, folder)
+    project = yaml.safe_load(stored.read_bytes())
+    for service in project["services"].values():
+        service.setdefault("build", {})  # `recorded_project` then runs the recorded image, and never pulls
+    write_text(folder / stored.name, containers.dump(project))
+    files = (str(folder / stored.name),)
+    return replace(replay, deployment=replace(replay.deployment, files=files, is_recorded=True, substitute=None))

@@ -1,0 +1,97 @@
+"""A new replay's result on the build that first showed a known bug. Only the runs and Docker are replaced."""
+
+import dataclasses
+import math
+from types import SimpleNamespace
+from unittest import mock
+
+import pytest
+import yaml
+from msgspec.structs import replace
+
+from cluster.container_spec import Deployment
+from cluster.places.docker.compose import recorded_project
+from fencepost.basics.atomic_files import write_json
+from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.replays import Shown, Trial, earlier_builds
+from fencepost.campaigns.replays.reduction.trials import Attempt, Ran
+from fencepost.results.bugs.failure import Trigger
+from fencepost.results.bugs.needs import Needs
+from fencepost.scenario.replay_code_lookup import stored_compose_file
+from fencepost.scenario.reproduces import Reproduces
+from tests.fencepost.locktest.test_bug_stories import FailedTest
+from tests.fencepost.replays.outlines import scenario
+
+FAILS, PASSES, OTHER = Shown.SAME_BUG, Shown.NOTHING, Shown.OTHER_BUG
+
+
+def build(folder, image="1", client="1", volumes=()):
+    run = RunFolder(folder)
+    stored_compose_file(run).parent.mkdir(parents=True)
+    stored_compose_file(run).write_text(yaml.safe_dump({"services": {"n1": {"image": "mine", "volumes": [*volumes]}}}))
+    parts = [
+        {"kind": kind, "name": kind, "sha256": kind + digest} for kind, digest in (("image", image), ("file", client))
+    ]
+    write_json(run.versions, {"components": parts})
+    return run
+
+
+@pytest.mark.parametrize(
+    ("then", "has_image", "is_at_hand"),
+    [
+        ({}, True, True),
+        ({}, False, False),
+        ({"image": "2"}, True, False),
+        ({"client": "0"}, True, False),
+        ({"volumes": [{"type": "bind", "source": "./src", "target": "/src"}]}, True, False),
+    ],
+)
+def test_which_builds_are_at_hand(then, has_image, is_at_hand, tmp_path):
+    examples = {"a": build(tmp_path / "a", **then).path}
+    with mock.patch.object(recorded_project, "has_images", return_value=has_image):
+        assert bool(earlier_builds.at_hand(examples, build(tmp_path / "now", "2"))) is is_at_hand
+
+
+def compared(folder, results, image="1", until=math.inf, signal=None):
+    """Return the needs after runs with these results, beside two bugs of one build and one of another."""
+    outcome = SimpleNamespace(signal=signal, folder=build(folder / "run", image))
+    runs = [Ran(Trial(outcome, shown), 1) if shown else "no network" for shown in (*results, None)]
+    builds = {"a": build(folder / "a"), "b": build(folder / "b"), "c": build(folder / "c", "0")}
+    replay = dataclasses.replace(scenario(folder, "grant-before-commit", ""), deployment=Deployment())
+    with mock.patch.object(Attempt, "run", side_effect=runs):
+        return earlier_builds.Comparison(replay, Reproduces(), folder, until, print).added_to(Needs(), builds)
+
+
+@pytest.mark.parametrize(
+    ("results", "options", "expected"),
+    [
+        ([PASSES, OTHER, PASSES], {}, Needs(passes_beside=("a", "b"))),
+        ([PASSES, FAILS], {}, Needs(fails_beside=("a", "b"))),
+        ([OTHER, Shown.DID_NOT_HAPPEN, Shown.NO_VERDICT], {}, Needs()),
+        ([None], {}, Needs()),
+        ([FAILS], {"image": "2"}, Needs()),
+        ([FAILS], {"until": 0}, Needs()),
+    ],
+)
+def test_only_a_verdict_on_the_earlier_code_is_evidence(results, options, expected, tmp_path):
+    assert compared(tmp_path, results, **options) == expected
+
+
+def test_a_signal_ends_the_comparison(tmp_path):
+    with pytest.raises(KeyboardInterrupt):
+        compared(tmp_path, [PASSES], signal="SIGINT")
+
+
+def test_beside_a_known_bug_each_move_is_compared_even_without_a_story(tmp_path):
+    test = FailedTest(tmp_path, deployment=Deployment())
+    trigger = Trigger("search", fault="random")
+    first, second = (replace(bug, trigger=trigger, needs=Needs(bug.id)) for bug in test.result.failures)
+    test.result.failures = [replace(first, also=(second,))]
+    assert len(test.wanted()) == 1
+    test.stories.earlier = {"known": tmp_path}
+    with (
+        mock.patch.object(earlier_builds, "at_hand", return_value={"known": None}),
+        mock.patch.object(earlier_builds.Comparison, "_on", side_effect=[FAILS, PASSES]),
+    ):
+        found = [part.needs for part in test.reduced([None, None]).parts]
+    assert found == [Needs("a", fails_beside=("known",)), Needs("b", passes_beside=("known",))]

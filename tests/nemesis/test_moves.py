@@ -1,0 +1,50 @@
+"""A walk announces its moves, and can repeat or skip them."""
+
+import pytest
+
+from nemesis.walk.move_names import is_move, name_of
+from tests.nemesis.walked_cluster import Cluster
+
+KINDS = "kill", "partition", "pause"
+
+
+def walked(seconds=30, **options):
+    return Cluster(probed=True).walked(KINDS, seconds, **options)
+
+
+@pytest.mark.parametrize("steps", ["mixed", "races", "crashes", "failovers"])
+def test_another_seed_repeats_the_recorded_moves_with_the_same_faults(steps):
+    first = walked(steps=steps)
+    again = walked(steps=steps, seed=1, moves=first.moves[2:])
+    assert all(map(is_move, first.moves))
+    assert again.moves[:2] == first.moves[2:4]
+    if steps != "races":
+        whole = walked(steps=steps, seed=1, moves=first.moves)
+        faults = [[(spec.fault, spec.shape, len(spec.target)) for spec in walk.specs[:4]] for walk in (first, whole)]
+        assert faults[0] == faults[1]
+
+
+def test_a_race_that_aims_at_an_election_measures_one_first():
+    assert walked(steps="races", moves=["restart-voters"]).moves[:3] == ["depose-unawares", *["restart-voters"] * 2]
+
+
+@pytest.mark.parametrize(
+    ("steps", "move"), [("races", "restart-voters"), ("relays", "pause-leader"), ("failovers", "kill-leader")]
+)
+def test_a_skipped_move_gives_way_to_the_others(steps, move):
+    usual, skipping = (set(map(name_of, walked(steps=steps, skip=skip).moves)) for skip in ((), [move]))
+    assert usual - skipping == {move}
+
+
+@pytest.mark.parametrize(
+    ("steps", "kind", "move"), [("races", "stop", "stop-under-load"), ("failovers", "kill", "kill-leader")]
+)
+def test_a_walk_with_no_other_move_still_makes_faults(steps, kind, move):
+    assert set(Cluster().walked([kind], 5, steps=steps, skip=[move]).moves) == {move}
+
+
+@pytest.mark.parametrize(
+    "text", ["", "kill", "clock-leader", "kill-leader+soon", "restart-voters+early", "kill-leader+busy"]
+)
+def test_other_texts_are_no_moves(text):
+    assert not is_move(text)
