@@ -39,8 +39,8 @@ def find(bug_id: str, store: Path) -> Found:
     in_test = next(_in_tests(bug_id, store), None)
     findings = sorted(storage.load(store / "findings"), key=lambda finding: finding.id != bug_id)
     # A later search may have given this ID to what the suite then showed to be another bug.
-    has_own_replay = any(finding.id == bug_id and finding.signature.needs for finding in findings)
-    if in_test is not None and in_test.folder is not None and not has_own_replay:
+    is_shared = any(finding.signature.undated.id == bug_id != finding.signature.id for finding in findings)
+    if in_test is not None and in_test.folder is not None and not is_shared:
         return in_test
     for finding in findings:
         if bug_id in (finding.id, *(signature.id for signature in finding.signatures)):

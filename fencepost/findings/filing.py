@@ -144,7 +144,7 @@ class Filing:
         if not signature.needs:
             return violation
         while any(finding.id_of(signature) for finding in self.known.values()):
-            signature = replace(signature, needs=f"{signature.needs}, since build {sighting.build}")
+            signature = signature.dated(sighting.build)
         # The release that stored a broad ID did not accept another diagnosis under it either.
         others = {
             name for name, old in self._stored.items() if same_bug.has_other_diagnosis(old.marks, violation.marks)
@@ -155,7 +155,7 @@ class Filing:
     def _add_tied(self, finding: TrackedBug, violation: Bug) -> tuple[str, Bug]:
         """Add a search's violation, with its ID, claim and move."""
         signature, needs = violation.signature, violation.needs
-        if finding.signature.needs.startswith(f"{signature.needs}, since build"):
+        if finding.signature.undated.id == signature.id:
             signature = replace(signature, needs=finding.signature.needs)
         if not finding.id_of(signature):
             # A known bug's acceptance follows it to each route that evidence ties to it.

@@ -24,6 +24,7 @@ TEST_FAILURE = "test violation"
 #: The same in earlier releases, which gave one signature to all the failures that they displayed as one.
 BROAD_TEST_FAILURE = "test failure"
 TEST_KINDS = TEST_FAILURE, BROAD_TEST_FAILURE
+_SINCE = ", since build "
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +65,14 @@ class Signature:
             parts = (self.needs, *self.lock)
         return "f" + hashlib.sha256("\n".join(parts).encode()).hexdigest()[:7]
 
+    def dated(self, build: str) -> Signature:
+        """Return the signature of another bug that needs the same, and first showed on this build."""
+        return replace(self, needs=self.needs + _SINCE + build)
+
+    @property
+    def undated(self) -> Signature:
+        return replace(self, needs=self.needs.partition(_SINCE)[0])
+
     @property
     def lock(self) -> tuple[str, str]:
         return self.system, self.library
@@ -74,7 +83,7 @@ class Signature:
 
     def covers(self, other: Signature) -> bool:
         """Return whether a violation with the signature `other` is another occurrence of this finding."""
-        if self.needs or other.needs:
+        if self.needs:
             return self.id == other.id
         if not self.faults:
             return other == self

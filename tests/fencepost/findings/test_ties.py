@@ -2,10 +2,12 @@
 
 from dataclasses import replace
 
+import msgspec
 import pytest
 
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.failure_marks import of_search
+from fencepost.commands import bug_ids
 from fencepost.findings import ties
 from fencepost.findings.finding import FurtherId, Size, SuiteRunCounts, TrackedBug
 from fencepost.findings.sightings import REPLAY
@@ -166,7 +168,8 @@ def search(tmp_path):
         marks = of_diagnosis(claim, diagnosis, ""), of_search(claim, safety=True)
         trigger = Trigger("search", fault="random")
         failure = Failure(claim, None, "", "", (), trigger=trigger, marks=marks, needs=what if move else Needs())
-        entry = as_test(tmp_path, failure, build)
+        name = Signature(claim, TEST_FAILURE, (), "mine", needs=what.text).id if move else None
+        entry = as_test(tmp_path, msgspec.structs.replace(failure, id=name), build)
         if fault:
             RunFolder(bug_of(entry).folder).repro.write_text(text)
         return entry
@@ -193,6 +196,7 @@ def test_a_commit_s_bug_is_new_once_and_outlives_the_fix_of_the_known_one(fault,
     evidence = {"passes_beside": (a,)} if fault == "partition" else {}
     b = new(tmp_path, search("b", fault, "2", **evidence))
     assert (a != b, replay_of(tmp_path, a)) == (True, "story on 1")
+    assert read(bug_ids.find(a, tmp_path).folder / "repro.yaml").name == "story on 1"
     assert outcome(tmp_path, search("b", fault, "3", **evidence)) == (0, 2)
     _, found = night(tmp_path, search("b", fault, "4"), replays={a: replayed(tmp_path, "4", passed=True)})
     assert ([bug.id for bug in found.fixed], found.new) == ([a], [])
