@@ -116,7 +116,7 @@ def _decided(case: Case, excuses: Excuses | None) -> dict[str, ClaimResult]:
         elif without_token and claim in BY_TOKENS:
             promised = case.options.promises is not None
             results[claim] = _token_missing(claim, without_token, case.narrator, promised=promised)
-        elif excuses is not None and claim != COVERAGE:
+        elif excuses is not None:
             results[claim] = excuses.apply(_CHECKS[claim](case))
         else:
             results[claim] = _CHECKS[claim](case)
@@ -246,12 +246,12 @@ def _with_vacuity_warnings(results: Results, options: Options) -> Results:
 
 
 def _wanted(claims: Iterable[str], options: Options) -> list[str]:
-    wanted = list(dict.fromkeys(claims))
+    wanted = list(claims)
     if unknown := [claim for claim in wanted if claim not in _CHECKS]:
         raise OptionsError(f"unknown check {', '.join(map(repr, unknown))}; expected one of {', '.join(CLAIMS)}")
-    if (options.coverage or options.plan) and COVERAGE not in wanted:
+    if options.coverage or options.plan:
         wanted.append(COVERAGE)
-    return wanted
+    return list(dict.fromkeys(wanted))
 
 
 class Engine(StrEnum):

@@ -56,14 +56,18 @@ class Accepted:
             return today <= day
         name = f"{self.until.split()[0]} "
         end = _version(self.until)
-        current = _version(server if server.startswith(name) and not version.startswith(name) else version)
+        # A library may have its server's name, as redis does.
+        names_server = server.startswith(name) and not version.startswith(name)
+        current = _version(server if names_server else version)
         if end is None or current is None:
             return False
         if end.major >= _FIRST_YEAR > current.major:  # 2027.03.01, for a subject without calendar versions
             day = _date(self.until.replace(".", "-"))
             return day is not None and today <= day
+        if end.is_prerelease:
+            return current < end
         # A release candidate is expected to have the fix for its release.
-        return (current if end.is_prerelease else Version(current.base_version)) < end
+        return Version(current.base_version) < end
 
 
 def load(path: Path) -> Mapping[str, Accepted]:
@@ -154,7 +158,7 @@ def of_violation(violation: Bug, run: RunFolder, accepted: Mapping[str, Accepted
     """Return the unexpired acceptance of a violation in the directory `run`, or None. No store is consulted."""
     release, _, server = newest([run])
     entries = (accepted[name] for name in (violation.signature.id, *violation.former_ids) if name in accepted)
-    return next((one for one in entries if one.holds(datetime.now(UTC).date(), release, server)), None)
+    return next((entry for entry in entries if entry.holds(datetime.now(UTC).date(), release, server)), None)
 
 
 def line(signature: str) -> str:

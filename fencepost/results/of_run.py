@@ -69,14 +69,21 @@ def _first_finding(results: Results, name: str) -> str:
     return f"{vocabulary.check(name)}: {next(messages, claim.verdict)}"
 
 
-def _doubts(results: Results) -> Iterator[Gap]:
-    missed = results.claims[COVERAGE].findings if results.coverage_short else ()
+def _missed_minimums(results: Results) -> Iterator[str]:
+    missed = results.claims[COVERAGE].findings
+    if not missed:
+        yield "a minimum was missed"
     for finding in missed:
         is_default = finding.data.get("kind") == BELOW_FLOOR and finding.data.get("demand") != story.DEMAND
-        if not (is_default and results.violated):  # a violation ends a run early
-            yield Gap(Kind.TOO_LITTLE, finding.message, claim=COVERAGE)
-    if results.coverage_short and not missed:
-        yield Gap(Kind.TOO_LITTLE, "a minimum was missed", claim=COVERAGE)
+        if is_default and results.violated:  # a violation ends a run early
+            continue
+        yield finding.message
+
+
+def _doubts(results: Results) -> Iterator[Gap]:
+    if results.coverage_short:
+        for reason in _missed_minimums(results):
+            yield Gap(Kind.TOO_LITTLE, reason, claim=COVERAGE)
     # Too little activity explains why checks are undecided.
     undecided = Kind.TOO_LITTLE if results.below_floor and not results.violated else Kind.UNDECIDED
     for name, claim in results.claims.items():
@@ -139,9 +146,10 @@ def below_floor(results: Results) -> dict[str, str]:
 
     These are the least activity that a run needs to pass, such as `grants`.
     """
-    coverage = results.claims.get(COVERAGE)
+    if COVERAGE not in results.claims:
+        return {}
     causes: dict[str, str] = {}
-    for finding in () if coverage is None else coverage.findings:
+    for finding in results.claims[COVERAGE].findings:
         if finding.data.get("kind") == BELOW_FLOOR:
             causes.setdefault(finding.data["demand"], finding.message.partition("\n")[0])
     return causes

@@ -91,4 +91,6 @@ def decide(result: Result) -> tuple[Verdict, Exit]:
     code = worst(gap.exit for gap in result.blocking)
     if bugs:
         return Verdict.INVALID, code
-    return Verdict.UNKNOWN if result.doubts else Verdict.VALID, code
+    if result.doubts:
+        return Verdict.UNKNOWN, code
+    return Verdict.VALID, code

@@ -59,7 +59,7 @@ AREAS = {
             "result result_of _own_result _unexpected _beside_violation _is_explained claims_with"
         ),
         "fencepost/results/gap.py": all_but("__str__"),
-        "fencepost/results/of_run.py": only("result_of as_expected _doubts below_floor"),
+        "fencepost/results/of_run.py": only("result_of as_expected _missed_minimums _doubts below_floor"),
         "fencepost/results/of_test.py": only("judged _second_verdict _without_failure _open_questions _unconfirmed"),
         "fencepost/results/result.py": only("decide doubts blocking"),
         "fencepost/runs/analysis/outcome.py": all_but("to_dict"),

@@ -149,14 +149,17 @@ class Replay:
     def result(self) -> Reproduction:
         if self.seen:
             return Reproduction.REPRODUCED
-        is_gone = self._is_enough and not (self.doubt or self.withdrawn)
-        return Reproduction.NOT_REPRODUCED if is_gone else Reproduction.DID_NOT_HAPPEN
+        if self.doubt or self.withdrawn:  # rules 6 and 7
+            return Reproduction.DID_NOT_HAPPEN
+        return Reproduction.NOT_REPRODUCED if self._is_enough else Reproduction.DID_NOT_HAPPEN
 
     @property
     def _is_enough(self) -> bool:
         if self.clean < self.needed or len(self.trials) < (self.times or 0):
             return False
-        return not self.untried or (self.times is not None and self.times < self.situations)
+        if self.times is not None and self.times < self.situations:  # rule 5
+            return True
+        return not self.untried
 
     @property
     def as_result(self) -> results.Result:

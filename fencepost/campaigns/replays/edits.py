@@ -78,9 +78,11 @@ def follow(story: Scenario, origin: Scenario | None, current: Scenario) -> Follo
         return Followed(today, relaxed)
     if current.workload.steps and (origin or story).workload.steps:
         edit = _edit_of_story(story, origin, current, bug)
-        return _todays_story(story, current, bug, edit) if edit else Followed(today, relaxed)
-    dropped = next(_dropped(story, origin, current, bug), "")
-    return Followed(None, dropped) if dropped else Followed(today, relaxed)
+        if edit:
+            return _todays_story(story, current, bug, edit)
+    elif dropped := next(_dropped(story, origin, current, bug), ""):
+        return Followed(None, dropped)
+    return Followed(today, relaxed)
 
 
 def _edit_of_story(story: Scenario, origin: Scenario | None, current: Scenario, bug: Reproduces) -> str:
@@ -142,7 +144,8 @@ def _relaxed(story: Scenario, today: Scenario, bug: Reproduces) -> Iterator[str]
     if bug.checks in ((asserted.CLAIM,), (log_messages.CLAIM,)):  # no assumption exempts these
         return
     is_bounded = leases.CLAIM in bug.checks or not _is_unsafe(bug)
-    for name in (*_ASSUMPTIONS, *_BOUNDS) if is_bounded else _ASSUMPTIONS:
+    rules = (*_ASSUMPTIONS, *_BOUNDS) if is_bounded else _ASSUMPTIONS
+    for name in rules:
         if _is_looser(name, story, today):
             yield f"the scenario's assumption {name.removesuffix('_ns').removesuffix('_max')} has changed"
 

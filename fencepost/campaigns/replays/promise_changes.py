@@ -64,7 +64,10 @@ def _changed(then: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[str]:
     if then.get("answers") == "definite" and now.get("answers") != "definite":
         yield "answers"
     for name, values in _STRENGTH.items():
-        if now.get(name) in values and then.get(name, values[-1]) in values[values.index(now[name]) + 1 :]:
+        if now.get(name) not in values:
+            continue
+        stronger = values[values.index(now[name]) + 1 :]
+        if then.get(name, values[-1]) in stronger:
             yield name
 
 

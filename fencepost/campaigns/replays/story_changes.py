@@ -43,8 +43,8 @@ def addition(origin: Scenario, current: Scenario) -> str:
 def anonymous(story: Scenario) -> Scenario:
     """Return the story with the positions of its steps and faults in place of their IDs."""
     steps = story.workload.steps or ()
-    names = {step.id: f"step {position}" for position, step in enumerate(steps) if step.id}
-    names |= {fault.id: f"fault {position}" for position, fault in enumerate(story.nemesis) if fault.id}
+    names = {step.id: f"step {position}" for position, step in enumerate(steps)}
+    names |= {fault.id: f"fault {position}" for position, fault in enumerate(story.nemesis)}
 
     def rename(reference: str) -> str:
         name, dot, event = reference.partition(".")

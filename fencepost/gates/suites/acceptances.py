@@ -75,9 +75,11 @@ def briefs(acceptances: Sequence[Acceptance]) -> Iterator[tuple[str, str]]:
 
 def _condition(entry: Accepted, finding: TrackedBug, today: date, *, is_shown: bool) -> Condition:
     last = finding.nights[-1]
-    has_ended = not entry.holds(today, last.version, last.server) if is_shown else entry.is_overdue(today)
-    if has_ended:
+    if not is_shown:
+        # Only a date can have passed: no run says which version has the bug.
+        if entry.is_overdue(today):
+            return Condition.EXPIRED
+        return Condition.FIXED if finding.gone else Condition.NOT_SHOWN
+    if not entry.holds(today, last.version, last.server):
         return Condition.EXPIRED
-    if is_shown:
-        return Condition.RETURNED if finding.has_returned else Condition.IN_FORCE
-    return Condition.FIXED if finding.gone else Condition.NOT_SHOWN
+    return Condition.RETURNED if finding.has_returned else Condition.IN_FORCE

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from checker.grouping import grouped
 from checker.severity import is_safety, worst_first
 from cluster.plurals import counted
 from fencepost.basics.run_folder import RunFolder
@@ -210,35 +211,45 @@ def conclude(
         findings, entries, now.strftime(storage.TIME_FORMAT), journal, announce=announce, replays=replays
     )
     entries = _with_recovered(entries, update, findings, replays)
-    known = [update.known[one] for one in sorted(update.counted)]
+    known = [update.known[finding_id] for finding_id in sorted(update.counted)]
     tolerated = frozenset(accepted.of(update.known.values(), decided, now.date()))
     found = SuiteFindings(known, tolerated, update.problem, _notes_on_ids(update, known, decided), replays=replays)
     stored = list(update.known.values())
     in_force = accepted.in_force(stored, decided, now.date())
-    listed = acceptances.of(decided, stored, {one.id for one in known if one.nights[-1].seen}, now.date())
-    overdue = {name for one in listed if one.condition is Condition.EXPIRED for name in one.shown}
+    shown_ids = {bug.id for bug in known if bug.nights[-1].seen}
+    listed = acceptances.of(decided, stored, shown_ids, now.date())
+    expired = [acceptance for acceptance in listed if acceptance.condition is Condition.EXPIRED]
+    overdue = {finding_id for acceptance in expired for finding_id in acceptance.shown}
     late = "the suite ended before its replay"
-    unchecked = [(one, (foreign or {}).get(one.id, late)) for one in stored if one.id not in update.counted]
+    unchecked = [(bug, (foreign or {}).get(bug.id, late)) for bug in stored if bug.id not in update.counted]
     found = replace(found, acceptances=listed, unchecked=unchecked)
-    for file in damage.without_record(findings) if update.problem is None else ():
-        entries.append(SuiteRun(file, file.parent.name, Status.BAD_FILE, f"{file}: is missing; {damage.REMEDY}"))
+    if update.problem is None:  # otherwise a record may be missing because it could not be written
+        for file in damage.without_record(findings):
+            entries.append(SuiteRun(file, file.parent.name, Status.BAD_FILE, f"{file}: is missing; {damage.REMEDY}"))
 
     def is_known(shown: storage.Shown) -> bool:
         finding = update.known[shown.finding]
+        if (finding.id, shown.bug_id) in in_force:
+            return True
+        if finding.id in overdue:
+            return False
         is_news = finding.appeared or shown.bug_id in finding.nights[-1].news
-        return (finding.id, shown.bug_id) in in_force or (only_new and not is_news and finding.id not in overdue)
+        return only_new and not is_news
 
     def tolerated_as(symptoms: Sequence[storage.Shown]) -> str | None:
-        if not (unknown := [shown.claim for shown in symptoms if not is_known(shown)]):
+        failing = [symptom.claim for symptom in symptoms if not is_known(symptom)]
+        if not failing:
             return symptoms[0].finding
-        return sanity_checks.AVAILABILITY_ONLY if only_safety and not any(map(is_safety, unknown)) else None
+        if only_safety and not any(map(is_safety, failing)):
+            return sanity_checks.AVAILABILITY_ONLY
+        return None
 
     marked = list(entries)
     filed = {}
     for place, shown in update.shown.items():
-        names = dict.fromkeys(symptom.finding for symptom in shown)
-        filed[place] = {name: tolerated_as([one for one in shown if one.finding == name]) for name in names}
-        if all(filed[place].values()):
+        by_finding = grouped(shown, lambda symptom: symptom.finding)
+        filed[place] = {finding_id: tolerated_as(symptoms) for finding_id, symptoms in by_finding.items()}
+        if all(filed[place].values()):  # one bug that is not tolerated fails the whole run
             known_ids = dict.fromkeys(symptom.finding for symptom in shown if is_known(symptom))
             marked[place] = replace(entries[place], known=", ".join(known_ids) or None)
     if only_safety:
@@ -257,10 +268,13 @@ def _with_recovered(
         update.shown[len(entries)] = [
             storage.Shown(finding.id, finding.claim_of(bug_id), bug_id) for bug_id in update.recovered[finding.id]
         ]
-        repro = RunFolder(findings / finding.id).repro
-        entry = SuiteRun(repro, finding.scenarios[0], Status.VIOLATION, finding.headline, variant="unfinished run")
         replay = replays.get(finding.id, Replayed())
-        entries.append(replace(replay.run.entry, status=entry.status) if replay.reproduced and replay.run else entry)
+        if replay.reproduced and replay.run:
+            entry = replace(replay.run.entry, status=Status.VIOLATION)
+        else:
+            repro = RunFolder(findings / finding.id).repro
+            entry = SuiteRun(repro, finding.scenarios[0], Status.VIOLATION, finding.headline, variant="unfinished run")
+        entries.append(entry)
     return entries
 
 

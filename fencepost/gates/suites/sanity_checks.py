@@ -25,12 +25,13 @@ def problems(entries: Sequence[SuiteRun]) -> Iterator[str]:
     if not any(entry.status in _VERDICTS for entry in entries):
         yield "no run reached a verdict"
         return
-    unusable = {
-        entry.name: cause
-        for entry in entries
-        for key, cause in below_floor(entry.checked).items()
-        if entry.status is Status.COVERAGE and key in ("grants", "releases")
-    }
+    unusable = {}
+    for entry in entries:
+        if entry.status is not Status.COVERAGE:
+            continue
+        for minimum, cause in below_floor(entry.checked).items():
+            if minimum in ("grants", "releases"):
+                unusable[entry.name] = cause
     yield from (f"{name}: {cause}" for name, cause in unusable.items())
     planned = [entry for entry in entries if entry.disturbed is not None]
     if planned and not any(entry.disturbed for entry in planned):

@@ -105,6 +105,8 @@ APPENDED = STORY + "    - {after: rival, client: 0, do: release}"
         ("asserted", STORY.partition(RIVAL)[0], NOT_RUN),
         ("asserted", STORY.replace(RIVAL, "    - {client: 0, do: release}\n" + RIVAL), NO_PROOF),
         ("asserted", APPENDED, NO_PROOF),
+        ("asserted", STORY + "  latency: 50ms", NO_PROOF),
+        (OVERLAP, STORY.replace("expect: granted", "expect: granted, needs: answered"), AS_BEFORE),
         ("asserted", STORY + "nemesis: [{fault: kill, target: all, after: own, for: 1s}]", NO_PROOF),
         ("asserted", STORY.replace("needs: granted", "expect: granted"), AS_BEFORE),
         ("asserted", STORY.replace("own", "first").replace("rival", "second"), AS_BEFORE),
@@ -264,3 +266,11 @@ def test_only_recorded_promises_are_compared(tmp_path):
     assert not given_up(unknown, promised, (), has_faults=True)
     assert not given_up(promised, unknown, (), has_faults=True)
     assert "[restart] to []" in given_up(recorded(run), promised | {"survives": []}, (), has_faults=True)
+
+
+def test_renaming_a_fault_whose_target_another_takes_is_no_edit(parsed):
+    def story(name):
+        first, second = parsed(LOAD).nemesis
+        return replace(parsed(STORY), nemesis=(replace(first, id=name), replace(second, target=(name,))))
+
+    assert kind_of(follow(story("cut"), story("cut"), story("outage"))) == AS_BEFORE

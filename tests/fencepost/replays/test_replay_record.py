@@ -9,8 +9,11 @@ from fencepost.findings.replay_record import Tally, added, evidence, story_id, s
 from fencepost.results.evidence import ReplayCounts
 from fencepost.scenario import read
 from tests.fencepost.results.constructed import ABSENT, FIXED, SEEN, WITHDRAWN, tracked
-from tests.fencepost.suites.calm import CALM
 
+LOAD = """time_limit: 9s
+workload: {kind: mutex, clients: 2, keys: 1, rate: 9/s, lease: 2s, hold: 10ms, keepers: 0}
+nemesis: [{fault: kill, target: all, at: 1s, for: 1s}]
+"""
 FAILED = Tally("old", "", True, "story", 2, 3)
 CLEAN = Tally("new", "", False, "story", 0, 4)
 SIGHTED = Tally("old", "", True)
@@ -48,10 +51,9 @@ def test_clean_runs_count_only_on_code_that_has_never_shown_the_bug(record, coun
 def test_a_story_keeps_the_digest_that_stores_have(tmp_path):
     run = RunFolder(tmp_path)
     assert story_of(run) == ""
-    run.scenario.write_text(CALM)
+    run.scenario.write_text(LOAD)
     assert story_of(run) == ""
-    load = read(run.scenario)
-    assert story_id(replace(load, workload=replace(load.workload, keepers=0))) == "c78bc3359fea"
+    assert story_id(read(run.scenario)) == "9e3d58b3f358"
     run.scenario.write_text("workload: {steps: [{client: 0, do: acquire}]}")
     assert story_of(run) == "3e3c1488bf45"
 

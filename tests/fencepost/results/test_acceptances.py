@@ -179,3 +179,21 @@ def test_only_the_graver_bug_beside_an_expected_one_is_filed(tmp_path):
     run.results["run"]["expected_violations"] = ["fencing"]
     summary, found = made_up_runs.night(tmp_path, run)
     assert (summary.exit, {claim for bug in found.new for claim in bug.claims}) == (1, {OVERLAP})
+
+
+@pytest.mark.parametrize(
+    ("bugs", "shown"),
+    [
+        ([], ()),
+        ([formerly("f1")], (NEW.id,)),
+        ([BROAD], (NEW.id,)),
+        ([replace(BROAD, nights=(*BROAD.nights, ABSENT))], ()),
+    ],
+)
+def test_an_expired_former_id_is_a_deadline_for_the_bugs_that_showed(night, bugs, shown):
+    (acceptance,) = night(bugs, accepting("f1", until=PAST))[1].acceptances
+    assert (acceptance.condition, acceptance.shown) == ("expired", shown)
+
+
+def test_each_bug_of_a_run_is_tolerated_by_itself(night):
+    assert night([NEW, STORED], accepting(NEW.id))[1].filed == {0: {NEW.id: NEW.id, STORED.id: None}}

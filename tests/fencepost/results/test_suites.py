@@ -107,6 +107,7 @@ def test_fail_on_safety_marks_only_unknown_violations_of_availability():
         ([replace(suite_run(), disturbed=False), suite_run()], 1),
         ([replace(suite_run(), disturbed=False), replace(suite_run(), disturbed=True)], 0),
         ([suite_run(expect=["order"])], 1),
+        ([replace(suite_run(expect=["order"]), planted=False)], 0),
         ([suite_run(expect=["order"], order=INVALID)], 0),
     ],
 )
