@@ -21,6 +21,7 @@ from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, short
 from checker.faults.fault_scope import nanoseconds
 from checker.faults.known_limits import STATE_LOSSES, declaration
 from checker.history import Event, History, Operation, paused_collector, read
+from checker.operations import LOST as LOST
 from checker.options import Options, OptionsError
 from checker.promises import EVERYTHING, Promises, seen_in
 from checker.timeline import Timeline

@@ -22,7 +22,7 @@ from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.same_bug import gravity, has_other_diagnosis
 from fencepost.results.entries import bug_entry, descriptions, explanation, node_logs
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.results.stored_results import finding_of, read_content
+from fencepost.results.stored_results import read_content
 from fencepost.runs.analysis import analysis, bug_report, source_line_rerun
 from fencepost.scenario import schema
 from fencepost.scenario.reader import read_if_intact
@@ -46,7 +46,7 @@ class Example:
         self._events = events
         self._repeatable = violation.repeatable
         claim = violation.signature.claim
-        self._found = found = replace(finding_of(violation.evidence, claim), claim=claim)
+        self._found = found = replace(violation.evidence, claim=claim)
         self._origin = origin
         self._step = own_steps.last_of(found, events)
         self._recorded = recorded = bug_report.recorded(run, found, events)
@@ -112,7 +112,7 @@ class Example:
     def _copy_run(self, target: RunFolder) -> None:
         """Replace the example run. The files are staged first, so that a full disk leaves the old ones intact."""
         run, events, told = self._run, self._events, self._told
-        results = {"claims": {self._violation.signature.claim: {"findings": [self._violation.evidence]}}}
+        results = {"claims": {self._violation.signature.claim: {"findings": [self._found.to_dict()]}}}
         target.path.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as name:
             draft = RunFolder(Path(name))

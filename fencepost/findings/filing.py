@@ -291,7 +291,7 @@ def _fits(finding: TrackedBug, sighting: Sighting, violation: Bug) -> bool:
         return True
     if finding.expectation:
         return _has_expectation(finding, violation)
-    step = (violation.evidence.get("data") or {}).get("step")
+    step = violation.evidence.data.get("step")
     return sighting.entry.name in finding.scenarios and finding.own_step == step
 
 

@@ -32,9 +32,6 @@ _FAULT: dict[str, Any] = {
     "took_effect": False,
 }
 
-#: Results as they are, or in the form that they have in `results.json`.
-AnyResults = Results | Mapping[str, Any] | None
-
 
 def read_content(folder: RunFolder) -> dict[str, Any]:
     """Return the file as it was stored; it is empty if it is missing or damaged."""
@@ -55,22 +52,18 @@ def write_results(folder: RunFolder, content: Mapping[str, Any]) -> None:
     write_json(folder.results, content)
 
 
-def results_of(document: AnyResults) -> Results:
+def results_of(document: Mapping[str, Any] | None) -> Results:
     """Return the results in a document. Raises msgspec.ValidationError.
 
     Missing sections are empty, and missing verdicts are `unknown`.
     """
-    if isinstance(document, Results):
-        return document
     present = {**_NOTHING, **{name: value for name, value in (document or {}).items() if value is not None}}
     claims = msgspec.convert(present["claims"], dict[str, dict[str, Any]])
     return msgspec.convert({**present, "claims": {name: _claim(name, one) for name, one in claims.items()}}, Results)
 
 
-def finding_of(document: Finding | Mapping[str, Any], claim: str = "") -> Finding:
+def finding_of(document: Mapping[str, Any], claim: str = "") -> Finding:
     """Return a finding of `claim`, given in the form that it has in `results.json`. Raises msgspec.ValidationError."""
-    if isinstance(document, Finding):
-        return document
     data = document.get("data") or {}
     if data == {"kind": "failure"}:  # 0.3.0 and earlier had its term or time only in the message
         data = details.of_failure(str(document.get("message")))

@@ -30,12 +30,11 @@ from fencepost.campaigns.replays.reduction import stored
 from fencepost.campaigns.replays.reduction.failed_drafts import FailedDrafts
 from fencepost.campaigns.replays.reduction.stored import BUDGET_S, Reduced, Reduction
 from fencepost.results.bugs import needs
-from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.bug import NO_EVIDENCE, Bug
 from fencepost.results.bugs.needs import Needs
 from fencepost.results.diagnosis import clusters, facts, mistakes
 from fencepost.results.entries import bug_entry
 from fencepost.results.lock_test import Failure, LockTestResult
-from fencepost.results.stored_results import finding_of
 from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.interrupts import Interrupts
@@ -61,13 +60,13 @@ class Shrinker:
     def story(self, bug: Bug, scenario: Scenario, finding: Path | None, target: Callable[[str], Path]) -> Reduced | str:
         """Return the bug's story, or why it has none. `target` gives the directory for a story of that name."""
         hint = f"no short one was found; `fencepost shrink {bug.id}` tries for longer"
-        if not bug.evidence or self.interrupts.first or time.monotonic() >= self.until:
+        if bug.evidence == NO_EVIDENCE or self.interrupts.first or time.monotonic() >= self.until:
             return f"none was tried; `fencepost shrink {bug.id}` looks for a short one"
         self.say(f"shrinking {bug.entry.name} ({bug.id}) to a short story, on fresh clusters; Ctrl-C skips this")
         name, run, story = f"story.{bug.id}", RunFolder(bug.folder), None
         reduction = Reduction(
             dataclasses.replace(scenario, name=name),
-            finding_of(bug.evidence, bug.claim),
+            bug.evidence,
             min(self.until, time.monotonic() + BUDGET_S),
             lambda line: self.say(f"  {line}"),
             FailedDrafts(finding),
@@ -130,7 +129,7 @@ class BugStories:
         """Reduce the failures, the worst first, until a time on `time.monotonic` or a signal."""
         for failure, run in wanted:
             finding = stored.violation(run.results, failure.violated, failure.cited)
-            bug = dataclasses.replace(failure.as_bug(self._folder, {}), evidence=finding.to_dict() if finding else {})
+            bug = dataclasses.replace(failure.as_bug(self._folder, {}), evidence=finding or NO_EVIDENCE)
             is_comparable = failure.safety and self.earlier and run.scenario.deployment
             builds = earlier_builds.at_hand(self.earlier, run.folder) if is_comparable else {}
             kept_s = min(TIE_S, SHARE * (until - time.monotonic())) if builds else 0

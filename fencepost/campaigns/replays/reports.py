@@ -55,7 +55,7 @@ def _wanted(scenario: Scenario, entry: BugEntry | None) -> Reproduces | None:
     if bug is None or bug.step or asserted.CLAIM not in bug.checks or (folder := directory_of(scenario)) is None:
         return bug
     failed = explanation.first_violation(read_results(folder), asserted.CLAIM)
-    return bug if failed is None else replace(bug, step=str(failed[1]["data"].get("step") or ""))
+    return bug if failed is None else replace(bug, step=str(failed[1].data.get("step") or ""))
 
 
 def evidence(scenario: Scenario, bug: Reproduces, *, trusting: bool = False) -> ReplayCounts:

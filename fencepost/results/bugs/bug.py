@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
 
+from checker.verdict import Finding, Verdict
 from fencepost.results.bugs import former_ids
 from fencepost.results.bugs.bug_marks import Mark
 from fencepost.results.bugs.needs import Needs
@@ -14,6 +13,8 @@ from fencepost.results.bugs.signature import Signature
 from fencepost.results.entries.bug_entry import BugEntry
 from nemesis.kinds import RANDOM
 
+#: The evidence of a bug without a run, such as that of a basic check.
+NO_EVIDENCE = Finding("", Verdict.UNKNOWN, "")
 _NO_SIGNATURE = Signature("", "", (), "")
 
 
@@ -26,8 +27,8 @@ class Bug:
     signature: Signature = _NO_SIGNATURE
     #: The signatures under which earlier releases filed it, the most exact first.
     former: tuple[Signature, ...] = ()
-    #: The violation in its example, in the form that it has in `results.json`.
-    evidence: Mapping[str, Any] = field(default_factory=dict, compare=False)
+    #: The violation in its example.
+    evidence: Finding = field(default=NO_EVIDENCE, compare=False)
     #: Whether another violation of its run explains it, and that one's claim if it is the cause. See `violations`.
     repeat: bool = False
     follows: str | None = None

@@ -146,7 +146,7 @@ class Failure(msgspec.Struct, frozen=True):
         return replace(
             bug,
             needs=self.needs,
-            evidence=Finding(self.violated, Verdict.INVALID, f"{self.title}: {self.message}").to_dict(),
+            evidence=Finding(self.violated, Verdict.INVALID, f"{self.title}: {self.message}"),
             marks=tuple(dict.fromkeys(marks)),
             entry=BugEntry(self.violated, self.sentence, self.id or "", shown_as=self.shown_claim),
             folder=test.path / (self.folder or ""),

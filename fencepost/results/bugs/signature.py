@@ -14,9 +14,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from checker.verdict import Finding
 from cluster import public_names
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.entries import explanation
+from fencepost.results.stored_results import results_of
 
 NO_FAULT = "no fault"
 #: The `kind` of a failure of `fencepost test`, whose cases can show several kinds of violation.
@@ -46,14 +48,14 @@ class Signature:
     @staticmethod
     def of(results: Mapping[str, Any], system: str, library: str = "") -> Signature | None:
         """Return the broad signature of the violation that `fencepost explain` shows first; None if there is none."""
-        found = explanation.first_violation(results)
+        found = explanation.first_violation(results_of(results))
         return None if found is None else Signature.of_violation(*found, system, library)
 
     @staticmethod
-    def of_violation(claim: str, finding: Mapping[str, Any], system: str, library: str) -> Signature:
-        """Return the broad signature of a violation, given in the form that it has in `results.json`."""
-        faults = sorted({str(fault.get("kind")) for fault in finding.get("faults") or () if fault.get("took_effect")})
-        kind = str((finding.get("data") or {}).get("kind") or "violation")
+    def of_violation(claim: str, finding: Finding, system: str, library: str) -> Signature:
+        """Return the broad signature of a violation."""
+        faults = sorted({fault.kind for fault in finding.faults if fault.took_effect})
+        kind = str(finding.data.get("kind") or "violation")
         return Signature(claim, kind, tuple(faults), system, library)
 
     @property

@@ -18,7 +18,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from checker import Finding
+from checker import Fault, Finding
 from checker.claims import asserted, log_messages, node_exits, recovery
 from checker.history import Event
 from checker.severity import severity_of
@@ -30,7 +30,7 @@ from fencepost.results.bugs.bug_marks import of_log_message
 from fencepost.results.bugs.signature import NO_FAULT, Signature
 from fencepost.results.entries import explanation
 from fencepost.results.entries.bug_entry import BugEntry
-from fencepost.results.stored_results import finding_of
+from fencepost.results.stored_results import results_of
 from workloads.spec import Step
 
 DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change"
@@ -51,9 +51,11 @@ def of_run(
     whole_run = former_ids.of_whole_run(results, system, library)
     found: list[Bug] = []
     # A cause must precede its consequences.
-    for claim, evidence in sorted(explanation.violations(results), key=lambda pair: pair[0] == recovery.CLAIM):
+    for claim, evidence in sorted(
+        explanation.violations(results_of(results)), key=lambda pair: pair[0] == recovery.CLAIM
+    ):
         own = Signature.of_violation(claim, evidence, system, library)
-        gist = finding_of(evidence).headline.partition("; ")[0]
+        gist = evidence.headline.partition("; ")[0]
         sentence = vocabulary.plain(f"{vocabulary.bug(claim)}: {gist}")
         entry = BugEntry(claim, vocabulary.capitalized(sentence))
         if claim == log_messages.CLAIM:  # one message is one bug, under any faults
@@ -86,19 +88,19 @@ def consequences(results: Mapping[str, Any], events: Sequence[Event]) -> dict[st
 
 
 def _expectation(
-    own: Signature, results: Mapping[str, Any], evidence: Mapping[str, Any], steps: Sequence[Step]
+    own: Signature, results: Mapping[str, Any], evidence: Finding, steps: Sequence[Step]
 ) -> tuple[Signature, Signature]:
     """Return the signatures of a failed `expect`: by its step's name, as in earlier releases, and by its content."""
-    name = str((evidence.get("data") or {}).get("step"))
+    name = str(evidence.data.get("step"))
     story = (results.get("run") or {}).get("scenario", "a story")
     by_name = replace(own, faults=(), situation=f"{own_steps.phrase(name)} of {story}")
     content = expectations.by_name(steps).get(name)
     return by_name, replace(by_name, situation=expectations.situation(content, story)) if content else by_name
 
 
-def _explains(earlier: Bug, claim: str, evidence: Mapping[str, Any]) -> bool:
+def _explains(earlier: Bug, claim: str, evidence: Finding) -> bool:
     other = earlier.signature.claim
-    if other != claim and (node := _stopped_node(earlier)) and _is_death_of(node, finding_of(evidence, claim)):
+    if other != claim and (node := _stopped_node(earlier)) and _is_death_of(node, evidence):
         return True
     alike = other != claim and severity_of(other) is severity_of(claim)
     return alike and (claim == _INSIDE or not cited(earlier.evidence).isdisjoint(cited(evidence)))
@@ -106,8 +108,8 @@ def _explains(earlier: Bug, claim: str, evidence: Mapping[str, Any]) -> bool:
 
 def _stopped_node(violation: Bug) -> str | None:
     if violation.claim == node_exits.CLAIM:
-        return finding_of(violation.evidence).data.get("node")
-    failure = _OWN_FAILURE.match(violation.evidence["message"])
+        return violation.evidence.data.get("node")
+    failure = _OWN_FAILURE.match(violation.evidence.message)
     return failure[1] if failure else None
 
 
@@ -117,15 +119,15 @@ def _is_death_of(node: str, violation: Finding) -> bool:
     return violation.data.get("kind") == recovery.NOT_READY and violation.message.startswith(f"node {node} did not")
 
 
-def cited(evidence: Mapping[str, Any]) -> set[int]:
+def cited(evidence: Finding) -> set[int]:
     """Return the history indexes of a violation's calls."""
-    return {operation["index"] for operation in evidence.get("operations") or ()}
+    return {operation.index for operation in evidence.operations}
 
 
-def _situation(own: Signature, evidence: Mapping[str, Any], timeline: Timeline) -> str:
+def _situation(own: Signature, evidence: Finding, timeline: Timeline) -> str:
     """Return how the faults relate to a violation. One that cites no operation is taken to span the whole run."""
     calls = cited(evidence)
-    end = max((one.get("end") or one["index"] for one in evidence.get("operations") or ()), default=float("inf"))
+    end = max((call.end or call.index for call in evidence.operations), default=float("inf"))
     if not own.faults and not any(fault.took_effect and fault.start <= end for fault in timeline.faults):
         return NO_FAULT
     if calls and any(min(calls) <= after.index <= end for _, after in timeline.leader_changes()):
@@ -133,25 +135,25 @@ def _situation(own: Signature, evidence: Mapping[str, Any], timeline: Timeline) 
     return DURING if own.faults else AFTER
 
 
-def _targeted(evidence: Mapping[str, Any], timeline: Timeline, events: Sequence[Event]) -> tuple[str, str]:
+def _targeted(evidence: Finding, timeline: Timeline, events: Sequence[Event]) -> tuple[str, str]:
     """Return the calls and the requests that the faults which were active during a violation intercepted."""
     calls, requests = set(), set()
-    for fault in evidence.get("faults") or ():
-        if fault.get("took_effect") and (label := timeline.details.get(fault.get("id"), {}).get("request")):
+    for fault in evidence.faults:
+        if fault.took_effect and (label := timeline.details.get(fault.id, {}).get("request")):
             requests.add(str(label))
             calls |= _open_calls(fault, timeline, events)
     return " and ".join(sorted(calls)), " and ".join(sorted(requests))
 
 
-def _open_calls(fault: Mapping[str, Any], timeline: Timeline, events: Sequence[Event]) -> set[str]:
+def _open_calls(fault: Fault, timeline: Timeline, events: Sequence[Event]) -> set[str]:
     """Return the calls that the fault's target clients were making when it took effect."""
     pending: dict[int, str] = {}
     for event in events:
         if isinstance(event.process, int):
             if event.type != "invoke":
                 pending.pop(event.process, None)
-            elif f"client-{timeline.client(event.process)}" in fault["targets"]:
+            elif f"client-{timeline.client(event.process)}" in fault.targets:
                 pending[event.process] = event.f
-        elif (value := event.value or {}).get("fault") == fault["id"] and value.get("action") == "injected":
+        elif (value := event.value or {}).get("fault") == fault.id and value.get("action") == "injected":
             return set(pending.values())
     return set()

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import Any
 
 from checker import severity
 from checker.claims.catalog import rank as rank
 from checker.timeline import NANOSECONDS
-from checker.verdict import Finding, Verdict
+from checker.verdict import Finding, Results, Verdict
 from fencepost.results.diagnosis import first_violations
 from fencepost.results.diagnosis.clusters import wording
 from fencepost.results.diagnosis.facts import call_words
@@ -19,7 +18,6 @@ from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.leaders import leaders
 from fencepost.results.entries.request_diagram import Diagram
-from fencepost.results.stored_results import AnyResults, results_of
 
 
 class Kind(StrEnum):
@@ -81,37 +79,30 @@ class Explanation:
         return [step.time for step in self.steps]
 
 
-def _violations(results: AnyResults, claim: str | None) -> list[tuple[str, Finding]]:
+def violations(results: Results, claim: str | None = None) -> list[tuple[str, Finding]]:
+    """Return the claim and finding of each violation, or of each one of `claim`, the most informative first."""
     found = [
         (name, finding)
-        for name, result in results_of(results).claims.items()
+        for name, result in results.claims.items()
         for finding in sorted(result.findings, key=lambda finding: not finding.operations)
         if claim in (None, name) and finding.verdict is Verdict.INVALID
     ]
     return sorted(found, key=lambda violation: rank(violation[0]))
 
 
-def violations(results: AnyResults, claim: str | None = None) -> list[tuple[str, Mapping[str, Any]]]:
-    """Return the claim and finding of each violation, or of each one of `claim`, the most informative first.
-
-    The findings are in the form that they have in `results.json`.
-    """
-    return [(name, finding.to_dict()) for name, finding in _violations(results, claim)]
-
-
-def worst_first(results: AnyResults, claim: str | None = None) -> list[tuple[str, Finding]]:
+def worst_first(results: Results, claim: str | None = None) -> list[tuple[str, Finding]]:
     """Return the violations in the order in which a reader should see them: safety before availability."""
-    return sorted(_violations(results, claim), key=lambda violation: severity.worst_first(violation[0]))
+    return sorted(violations(results, claim), key=lambda violation: severity.worst_first(violation[0]))
 
 
-def in_reading_order(results: AnyResults, claim: str | None = None) -> list[tuple[str, Finding]]:
+def in_reading_order(results: Results, claim: str | None = None) -> list[tuple[str, Finding]]:
     """Return the violations that are worth explaining, and then the others as `worst_first` does."""
     found = [replace(finding, claim=name) for name, finding in worst_first(results, claim)]
     first = first_violations.select(found)
     return [(finding.claim, finding) for finding in (*first, *(other for other in found if other not in first))]
 
 
-def first_violation(results: AnyResults, claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:
+def first_violation(results: Results, claim: str | None = None) -> tuple[str, Finding] | None:
     """Return the claim and finding of the violation to explain first, or None if there is none."""
     return next(iter(violations(results, claim)), None)
 

@@ -27,6 +27,7 @@ from fencepost.results.entries.bug_entry import BugEntry, escaped
 from fencepost.results.entries.descriptions import Recorded
 from fencepost.results.entries.explanation import Step
 from fencepost.results.entries.history_view import HistoryView
+from fencepost.results.stored_results import results_of
 from fencepost.runs.analysis import software
 from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.runs.provenance import containers
@@ -54,7 +55,8 @@ def write(
     """
     entries = bug_entry.read(folder.path)
     claim = entries[0].claim if entries else None
-    violations = [finding for _, finding in explanation.in_reading_order(results, claim)]
+    checked = results_of(results)
+    violations = [finding for _, finding in explanation.in_reading_order(checked, claim)]
     if not violations:
         return
     if not entries:
@@ -71,7 +73,7 @@ def write(
                 entries.append(entry)
         entries = [_covering(entry, effects) for entry in entries]
         bug_entry.write(folder.path, entries)
-    write_text(folder.issue, "\n".join(_lines(folder, entries[0], results)) + "\n")
+    write_text(folder.issue, "\n".join(_lines(folder, entries[0], checked)) + "\n")
 
 
 def _covering(entry: BugEntry, effects: Mapping[str, str]) -> BugEntry:
@@ -179,7 +181,7 @@ def title(folder: RunFolder, entry: BugEntry) -> str:
     return long if len(long) <= phrases.TITLE_CHARACTERS_MAX else short
 
 
-def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> Iterator[str]:
+def _lines(folder: RunFolder, entry: BugEntry, results: checker.Results) -> Iterator[str]:
     subject, versions, mounts = folder.subject(), folder.recorded(), _mounts(folder)
     yield f"# {escaped(title(folder, entry))}\n"
     yield f"Failed check: {vocabulary.check(entry.claim)} (`{entry.claim}`).\n"
@@ -208,7 +210,7 @@ def _lines(folder: RunFolder, entry: BugEntry, results: Mapping[str, Any]) -> It
     yield from _how_to_reproduce(folder)
 
 
-def _failed_checks(results: Mapping[str, Any]) -> Iterator[str]:
+def _failed_checks(results: checker.Results) -> Iterator[str]:
     """Yield a section with a violation of each check. It is whole if it says more than `Seen` can."""
     first: dict[str, Finding] = {}
     for finding in first_violations.in_order(finding for _, finding in explanation.in_reading_order(results)):

@@ -64,10 +64,12 @@ def _needs_replies(entry: BugEntry) -> bool:
 
 def _blames(outcome: Outcome) -> Iterator[tuple[BugEntry, Blame]]:
     """Yield each entry that cites a call, with the evidence of its violation."""
+    if outcome.results is None:
+        return
     folder = outcome.folder
     run = LibraryRun(checker.read(folder.history).events, StoredRun(folder).wire)
     for entry in bug_entry.read(folder.path):
-        for _, finding in explanation.in_reading_order(outcome.to_dict(), entry.claim)[:1]:
+        for _, finding in explanation.in_reading_order(outcome.results, entry.claim)[:1]:
             if (blame := run.blame_of_script(finding, on_files=False)) is not None:
                 yield entry, blame
 

@@ -16,14 +16,14 @@ from fencepost.basics.exits import UserError
 from fencepost.basics.run_folder import RunFolder
 from fencepost.output.report import picture_svg
 from fencepost.results.bugs import bug_marks, same_bug, violations
-from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.bug import NO_EVIDENCE, Bug
 from fencepost.results.bugs.signature import lock_of
 from fencepost.results.diagnosis.conclusions import conclude
 from fencepost.results.entries import bug_entry, explanation
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.results.entries.run_entries import LibraryRun
 from fencepost.results.lock_test import read_test
-from fencepost.results.stored_results import finding_of, read_content, read_results, results_of
+from fencepost.results.stored_results import read_content, read_results, results_of
 from fencepost.runs.analysis.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from workloads.spec import Step
@@ -61,15 +61,15 @@ def picture_of(bug: Bug) -> picture_svg.Drawn | None:
     return picture_svg.drawn(bug.entry, HistoryView.of(events, run.diagnosis_options), run.wire)
 
 
-def evidence(folder: RunFolder, claim: str) -> Mapping[str, Any]:
+def evidence(folder: RunFolder, claim: str) -> checker.Finding:
     """Return a run's first violation of a claim. The checker leaves a wait that ran out undecided."""
     results = read_results(folder)
     if (found := explanation.first_violation(results, claim)) is not None:
         return found[1]
     undecided = results.claims.get(claim)
     if undecided is None or not undecided.findings:
-        return {}
-    return replace(undecided.findings[0], verdict=Verdict.INVALID).to_dict()
+        return NO_EVIDENCE
+    return replace(undecided.findings[0], verdict=Verdict.INVALID)
 
 
 def _with_example(bug: Bug) -> Bug:
@@ -100,7 +100,7 @@ def _violations(folder: RunFolder, results: Mapping[str, Any]) -> Iterator[Bug]:
     system, library = lock_of(folder)
     requests = LibraryRun(history.events, stored.wire) if library and history.events else None
     for bug in violations.of_run(results, history.events, system, library, steps):
-        finding = finding_of(bug.evidence, bug.claim)
+        finding = bug.evidence
         blame = requests.blame(finding) if requests else None
         marks = [*bug.marks, *(bug_marks.of_violation(blame) if blame else ())]
         if history.events and is_safety(bug.claim) and not bug.repeat:

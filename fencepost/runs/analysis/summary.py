@@ -20,7 +20,6 @@ from fencepost.output.summary import Summary
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.entries.bug_entry import Row
 from fencepost.results.gap import Kind
-from fencepost.results.stored_results import finding_of
 from fencepost.runs.analysis import analysis, software, stored_bugs
 from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.provenance import code_copy, containers
@@ -81,8 +80,8 @@ def _may_follow(bug: Bug, other: Bug) -> bool:
     """Return whether a bug has no proof of its own, and may be the other's aftermath. See `first_violations`."""
     if bug.entry.steps or not other.entry.steps:
         return False
-    key = finding_of(bug.evidence).key
-    is_related = bug.entry.safety or (key is not None and key == finding_of(other.evidence).key)
+    key = bug.evidence.key
+    is_related = bug.entry.safety or (key is not None and key == other.evidence.key)
     return bug.claim in other.entry.covers or (is_related and other.entry.safety)
 
 

@@ -8,14 +8,13 @@ import msgspec
 import checker
 from checker.faults.unseen_syncs import CAVEAT
 from cluster.libraries.runtime import line_trace
-from fencepost.basics.atomic_files import document
 from fencepost.basics.run_folder import RunFolder
 from fencepost.basics.vocabulary import plain
 from fencepost.campaigns.locktest.pages import bug_entries
 from fencepost.findings.example import Example
 from fencepost.results.entries import bug_entry, explanation, picture
 from fencepost.results.entries.history_view import HistoryView
-from fencepost.results.stored_results import finding_of
+from fencepost.results.stored_results import read_results
 from fencepost.runs.analysis import stored_bugs
 from fencepost.runs.analysis.stored_run import StoredRun
 from tests.fencepost.diagnosis import fact_check, proofs
@@ -38,7 +37,7 @@ def raw_run(folder, cited):
         logs={file.parent.name: file.read_text(errors="replace") for file in folder.path.glob("nodes/*/timed.log")}
         | {file.name.split(".")[0]: file.read_text() for file in folder.path.glob("clients/*.timed.log")},
         traces=[event for event in traces if event[2]],
-        verdicts="\n".join(one.message for _, one in explanation.worst_first(document(folder.results))),
+        verdicts="\n".join(one.message for _, one in explanation.worst_first(read_results(folder))),
     )
 
 
@@ -98,12 +97,12 @@ def check_finding(run, target):
     """File each bug of a run as a finding's example, and check its entry and its heading against that run."""
     for bug in stored_bugs.read(run):
         Example(bug, run, checker.read(run.history).events).write(target)
-        _check(bug_entry.read(target.path)[0], run, _cited(finding_of(bug.evidence, bug.claim)))
+        _check(bug_entry.read(target.path)[0], run, _cited(bug.evidence))
         check_heading(target)
 
 
 def check_run(folder):
-    violations = [finding for _, finding in explanation.in_reading_order(document(folder.results))]
+    violations = [finding for _, finding in explanation.in_reading_order(read_results(folder))]
     entries = bug_entry.read(folder.path)
     assert entries
     check_heading(folder)

@@ -18,6 +18,7 @@ from fencepost.findings.accepted import Accepted
 from fencepost.results.diagnosis import culprit, first_violations, mistakes, observations, source_lines
 from fencepost.results.diagnosis.client_traces import Entry, Traces
 from fencepost.results.entries import bug_entry, explanation
+from fencepost.results.stored_results import results_of
 from fencepost.runs.analysis import bug_report, source_line_rerun
 from tests.checker import script
 from tests.fencepost.locktest import replay
@@ -47,7 +48,9 @@ def test_a_heartbeat_that_ends_is_not_the_bug_of_the_release_that_follows(tmp_pa
     assert "client 1 acquired" in heartbeat.message
     run = RunFolder(tmp_path / heartbeat.folder)
     results = json.loads(run.results.read_text())
-    _, sequel = (tuple(call.index for call in one.operations) for _, one in explanation.worst_first(results))
+    _, sequel = (
+        tuple(call.index for call in one.operations) for _, one in explanation.worst_first(results_of(results))
+    )
     drawn = [
         bug_entries.entry_of(structs.replace(heartbeat, cited=cited), tmp_path).diagram
         for cited in (heartbeat.cited, (), sequel)

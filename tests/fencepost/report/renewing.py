@@ -17,7 +17,7 @@ S = 1_000_000_000
 
 def explain_finding(claim, finding, events, clock_error=0.0, wire=()):
     """Explain a finding, which may be in its stored form. `clock_error` may be all the options of its check."""
-    finding = replace(finding_of(finding, claim), claim=claim)
+    finding = replace(finding_of(finding, claim) if isinstance(finding, dict) else finding, claim=claim)
     options = clock_error if isinstance(clock_error, Options) else Options(clock_error)
     run = Recorded(finding, HistoryView.of(events, options), wire)
     return explanation.of_entry(run_entries.entry_of(run), run)

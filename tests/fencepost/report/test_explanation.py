@@ -14,6 +14,7 @@ from checker.promises import Promises
 from fencepost.output.report import RunInfo, operation_diagram, render
 from fencepost.results.entries import explanation
 from fencepost.results.entries.phrases import format_seconds
+from fencepost.results.stored_results import results_of
 from tests.fencepost.pages import Page
 from tests.fencepost.report import wording
 from tests.fencepost.report.renewing import explain_finding
@@ -24,7 +25,7 @@ from tests.fencepost.violations import TWO_HOLDERS, two_holders
 
 def told(script: Script, *claims: str) -> explanation.Explanation:
     events = script.events()
-    results = checker.check(events, claims or ("linearizable", "mutual-exclusion", "fencing")).to_dict()
+    results = checker.check(events, claims or ("linearizable", "mutual-exclusion", "fencing"))
     found = explanation.first_violation(results)
     assert found is not None
     return explain_finding(*found, events)
@@ -55,9 +56,9 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     script.at(30, 2, "invoke", "inspect", key="k2")
     events = script.events()
     options = checker.Options(promises=Promises(lease="never"))
-    found = explanation.first_violation(checker.check(events, ("mutual-exclusion",), options).to_dict())
+    found = explanation.first_violation(checker.check(events, ("mutual-exclusion",), options))
     tale = explain_finding(*found, events, options)
-    assert "lease" not in found[1]["message"].replace("released", "")
+    assert "lease" not in found[1].message.replace("released", "")
     assert format_seconds(tale.both[1] - tale.both[0]) == lasts
     assert "lease" not in repr((tale.headline, tale.steps, tale.meaning)).replace("release", "")
 
@@ -99,15 +100,15 @@ def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up():
 def test_story_and_finding_agree_however_the_first_grant_ends(f, ending, error):
     script = two_holders()
     script.call(9_300, 5, 3, f, {"token": 41}, ending, key="k1", error=error)
-    _, finding = explanation.first_violation(checker.check(script.events(), ("mutual-exclusion",)).to_dict())
+    _, finding = explanation.first_violation(checker.check(script.events(), ("mutual-exclusion",)))
     tale = told(script)
-    assert (tale.both[1] - tale.both[0]) / 1e9 == pytest.approx(finding["data"]["early_s"])
+    assert (tale.both[1] - tale.both[0]) / 1e9 == pytest.approx(finding.data["early_s"])
 
 
 def test_results_are_explained_alike_as_objects_and_as_stored():
     events = two_holders().events()
     results = checker.check(events)
-    stored = explanation.first_violation(json.loads(json.dumps(results.to_dict())))
+    stored = explanation.first_violation(results_of(json.loads(json.dumps(results.to_dict()))))
     as_object = explain_finding(*explanation.worst_first(results)[0], events, checker.Options())
     assert explain_finding(*stored, events, clock_error=0.0) == as_object
 

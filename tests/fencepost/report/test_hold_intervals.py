@@ -61,7 +61,7 @@ def test_bars_follow_the_promises(second_s, promises, overlaps):
 def test_the_overlap_of_a_waiter_whose_lease_started_late_is_drawn(tokens):
     text = "0 acquire a\n0 ok {}\n1 acquire a\n@ 2.1\n1 ok {}\n@ 3\n2 acquire a\n2 ok {}\n@ 9\n3 inspect a"
     events = script.events(text.format(*tokens))
-    explanation = explain_finding(*story.first_violation(checker.check(events).to_dict()), events)
+    explanation = explain_finding(*story.first_violation(checker.check(events)), events)
     assert explanation.both == (3_001 * MS, 4_000 * MS)
     assert [(one.client, one.end // MS) for one in grants_of(events, Options())[1:]] == [(1, 4_000), (2, 5_000)]
 
