@@ -63,7 +63,7 @@ class FailedTest:
         self.run = dataclasses.replace(self.run, scenario=dataclasses.replace(self.run.scenario, **scenario))
         self.place = self.run.folder.path.relative_to(folder).as_posix()
         self.result = Result([Failure(CLAIM, None, "original", "", (), self.place, id=id) for id in "ab"])
-        self.stories = BugStories(SimpleNamespace(spec=SimpleNamespace(search=search)), RunFolder(folder))
+        self.stories = BugStories(SimpleNamespace(spec=SimpleNamespace(search=search, promises=())), RunFolder(folder))
         self.interrupts, self.said = SimpleNamespace(first=None), []
 
     def wanted(self, known=()):
