@@ -179,9 +179,9 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         audited = _listed_runs(stated, subject, entries, found)
         try:
             table = None if stated.faults is None else table_of(audited, stated.fault_rules)
-            if table is not None and stated.faults is not None and stated.fault_rules < RULES_WITH_CHANCES:
-                table.as_stated(stated.faults, stated.basic_faults_not_run)
             if stated.fault_rules < RULES_WITH_CHANCES:
+                if table is not None:
+                    table.as_stated(stated.faults or {}, stated.basic_faults_not_run)
                 _add_current_rules(audited, stated, found)
         except (ScenarioError, UserError, msgspec.ValidationError) as problem:
             found.problems.append(f"the table of faults cannot be verified: {problem}")

@@ -54,3 +54,22 @@ def test_only_a_known_change_keeps_the_stored_verdict(change):
     stored = Results({"check": then} if then else {}, {}, {}, 0)
     released, notes = changed_rules.as_released(Results({"check": now}, {}, {}, 0), stored)
     assert (released.claims["check"], len(notes)) == ((then, 1) if is_explained else (now, 0))
+
+
+@pytest.mark.parametrize(
+    ("data", "waited_s", "client_faults", "is_explained"),
+    [
+        ({"kind": "stuck"}, 1, 1, True),
+        ({"kind": "stuck"}, 60, 0, False),
+        ({"kept_by_held": 1}, 1, 1, True),
+        ({"kind": "free-key"}, 60, 0, True),
+        ({"kind": "free-key"}, 0, 1, False),
+    ],
+)
+def test_earlier_rules_exempted_a_long_wait_and_more_after_a_clients_fault(data, waited_s, client_faults, is_explained):
+    call = replace(CALL, completed_s=CALL.invoked_s + waited_s)
+    today = Results(
+        {"check": finding(replace(STUCK, operations=(call,), data=data))}, {}, {"clients": client_faults}, 0
+    )
+    released, _ = changed_rules.as_released(today, Results({"check": finding()}, {}, {}, 0))
+    assert (not released.violated) == is_explained

@@ -13,7 +13,7 @@ from checker.certificates.write import seal
 from cluster import systems
 from cluster.code_identity import Subject
 from fencepost.gates.audit import checksums, verification
-from fencepost.gates.audit.fault_table import RULES
+from fencepost.gates.audit.fault_table import RULES, FaultTable
 from tests.fencepost.typed import fencepost
 
 SCENARIO = """
@@ -209,3 +209,32 @@ def test_a_registry_digest_of_another_image_is_no_name_of_the_subject():
     server = replace(audited, sha256="b", repo_digests=("redis@sha256:other",))
     assert verification.unsupported_subjects(["a", "own"], [audited, server]) == []
     assert verification.unsupported_subjects(["a", "other"], [audited, server])
+
+
+def test_a_changed_history_is_not_judged(audit):
+    audit.verify()
+    (audit.run("good") / "history.jsonl").write_text("cut off")
+    [problem] = verification.verify(audit.folder).problems
+    assert problem.endswith("was changed")
+
+
+@pytest.mark.parametrize(("artefact", "matches"), [(systems.create("lockd").source_folder, True), (__file__, False)])
+def test_only_the_audited_artefact_matches(audit, artefact, matches):
+    assert (audit.verify(artefact=str(artefact)).mismatch is None) == matches
+
+
+@pytest.mark.parametrize(
+    ("rules", "missing", "result"),
+    [(1, ["partitions"], "WARNED"), (1, [], "PASSED"), (RULES, ["partitions"], "PASSED")],
+)
+def test_a_pass_under_earlier_rules_is_a_warning_if_it_lacks_a_fault(audit, monkeypatch, rules, missing, result):
+    monkeypatch.setattr(FaultTable, "missing", lambda _: missing)
+    audit.predicate.update(result="PASSED", faultRules=rules)
+    assert audit.verify().result == result
+
+
+@pytest.mark.parametrize("rules", [1, RULES])
+def test_only_earlier_rules_may_have_required_other_faults(audit, rules):
+    audit.predicate["basicFaultsNotRun"].insert(0, "failovers")
+    audit.predicate["faultRules"] = rules
+    assert any("basicFaultsNotRun" in problem for problem in audit.verify().problems) == (rules == RULES)
