@@ -39,6 +39,7 @@ def test_other_text_is_no_start(text: str, good: bool) -> None:
     assert is_start(text) is good
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs(None if os.geteuid() == 0 else "only root may mount")
 @pytest.mark.parametrize("step_s", [-3600, 5, 86_400])

@@ -59,6 +59,7 @@ def core(environment):
 PRIVATE = '[[tool.uv.index]]\nname = "own"\nurl = "URL/private"\n'
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "expected"),
@@ -88,6 +89,7 @@ def test_sources_and_indexes_hold_for_runs_audits_and_replays(tmp_path, indexes,
     assert not any(path.startswith("/public/core") for path in asked)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_workspace_member_inherits_the_sources(tmp_path, indexes):
     (tmp_path / "pyproject.toml").write_text(
@@ -98,6 +100,7 @@ def test_a_workspace_member_inherits_the_sources(tmp_path, indexes):
     assert "/public/core/" not in indexes[1]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_locked_versions_are_kept(tmp_path, indexes):
     lock = project(tmp_path / "lock", "mylock", requires=["core"], settings=PRIVATE.replace("URL", indexes[0]))
@@ -105,6 +108,7 @@ def test_locked_versions_are_kept(tmp_path, indexes):
     assert core(venvs.build([lock], print)) == "old"
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("tool", first_quick(["poetry", "pdm"], 1))
 def test_the_index_of_another_tool_is_refused_until_uv_is_given_it(tmp_path, monkeypatch, indexes, tool):
     url, asked = indexes

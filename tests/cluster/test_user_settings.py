@@ -29,6 +29,7 @@ def test_the_runs_addresses_bypass_a_proxy(given, expected):
     assert (result.get("no_proxy"), result.get("NO_PROXY")) == (expected, expected)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("etcd")
 def test_etcd_and_its_http_clients_work_behind_a_proxy(tmp_path, monkeypatch):

@@ -32,6 +32,7 @@ def sdist(folder, name, version, code):
     return shutil.make_archive(str(source), "gztar", folder, source.name)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.usefixtures("index")
 @pytest.mark.parametrize("make", [wheel, project, sdist])
@@ -39,6 +40,7 @@ def test_changed_code_under_the_same_name_is_installed_again(tmp_path, make):
     assert [value(make(tmp_path / "my code", "mylock", "1.1", f"X = {x}")) for x in (1, 2)] == [1, 2]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_rebuilt_wheel_in_a_find_links_directory_is_installed_again(index):
     for x in (1, 2):
@@ -46,6 +48,7 @@ def test_a_rebuilt_wheel_in_a_find_links_directory_is_installed_again(index):
         assert value("mylock==1.1") == x
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.usefixtures("index")
 def test_a_changed_dependency_that_is_named_by_path_is_installed_again(tmp_path):
@@ -54,6 +57,7 @@ def test_a_changed_dependency_that_is_named_by_path_is_installed_again(tmp_path)
         assert value(wheel(tmp_path, "app", "1.0", "", [f"mylock @ {dependency.as_uri()}"])) == x
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.usefixtures("index")
 def test_a_wheel_that_changed_at_its_url_is_installed_again(tmp_path, monkeypatch):
@@ -69,6 +73,7 @@ def test_a_wheel_that_changed_at_its_url_is_installed_again(tmp_path, monkeypatc
             server.shutdown()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("settings", ["", "[tool.setuptools.packages.find]"])
 def test_setuptools_does_not_take_a_store_for_a_package(tmp_path, settings):
@@ -85,6 +90,7 @@ def test_setuptools_does_not_take_a_store_for_a_package(tmp_path, settings):
         assert [name for name in archive.namelist() if name.endswith(".py")] == ["mylock/__init__.py"]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.usefixtures("index")
 def test_output_in_a_project_changes_neither_its_identity_nor_its_environment(tmp_path):
@@ -95,6 +101,7 @@ def test_output_in_a_project_changes_neither_its_identity_nor_its_environment(tm
     assert before.subject("mylock").same_code(before.wheels[str(folder)].subject)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_an_unpinned_name_follows_releases_and_recorded_versions_are_replayed(index):
     wheel(index, "mylock", "1.0", "X = 1")
@@ -104,6 +111,7 @@ def test_an_unpinned_name_follows_releases_and_recorded_versions_are_replayed(in
     assert (value("mylock"), value("mylock", pins=pins), value("mylock>1", pins=pins)) == (2, 1, 2)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_substitute_replaces_only_a_package_that_is_required(index, tmp_path):
     wheel(index, "mylock", "1.0", "X = 1")

@@ -52,6 +52,7 @@ def test_a_stored_cluster_test_is_explained_without_its_adapter(project):
     assert "33.7 s of its lease" in done.stdout, done.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_stored_findings_are_listed_when_a_suite_resumes(project):
     [path] = project.glob("store/suites/*/*/journal.jsonl")
@@ -74,12 +75,14 @@ def assert_still_accepted(project, adapter, case):
     return now
 
 
+@pytest.mark.live
 @needs_program("redis-server")
 @pytest.mark.slow
 def test_a_race_is_found_again_and_still_accepted(project):
     assert_still_accepted(project, "racy", "release.DEL.hold-request")
 
 
+@pytest.mark.live
 @needs_program("redis-server")
 @needs(privileges.unsupported())
 @pytest.mark.slow

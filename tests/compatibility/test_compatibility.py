@@ -135,6 +135,7 @@ def test_what_a_run_did_can_be_done_again(run: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.live
 def test_a_system_of_ones_own_runs(tmp_path: Path) -> None:
     shutil.copytree(STORED / "system", tmp_path, dirs_exist_ok=True)
     done = long_enough(tmp_path / "tinylock.yaml", lambda: fencepost("run", "tinylock.yaml", "--json", cwd=tmp_path))
@@ -162,6 +163,7 @@ def node(tmp_path: Path) -> Iterator[str]:
         process.wait()
 
 
+@pytest.mark.live
 def test_a_program_uses_locks_that_a_node_of_then_has_kept(tmp_path: Path, node: str) -> None:
     done = python(STORED / "program.py", node, tmp_path / "history.jsonl", cwd=tmp_path)
     assert done.stdout.splitlines() == [

@@ -70,6 +70,7 @@ def test_the_bug_of_a_stored_search_can_be_replayed(release, project):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.live
 @needs_program("redis-server")
 @needs(privileges.unsupported())
 @pytest.mark.slow

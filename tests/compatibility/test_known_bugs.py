@@ -20,6 +20,7 @@ def test_the_cases_that_repeat_a_known_bug_run_and_add_no_id(history, tmp_path):
     assert (done.exit_code, done.left_out, judged(done).doubts) == (0, {}, [])
 
 
+@pytest.mark.live
 @needs_program("redis-server")
 @pytest.mark.slow
 @pytest.mark.release

@@ -96,6 +96,7 @@ def test_a_stored_finding_reproduces(release, project):
     assert fencepost("repro", f"store/findings/{FINDINGS[release]}/repro.yaml", cwd=project).returncode == 1
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("release", ["0cff1da4"])
 def test_a_bug_that_a_suites_test_found_is_still_known(project):

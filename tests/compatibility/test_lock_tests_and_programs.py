@@ -91,6 +91,7 @@ def test_a_client_program_gets_its_variables_and_calls(project):
     assert (results["operations"]["ok"] > 0, results["operations"]["info"]) == (True, 0)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("redis-server")
 def test_the_json_of_a_lock_test_keeps_its_keys(project):

@@ -74,6 +74,7 @@ checks: [mutual-exclusion, fencing]
 """
 
 
+@pytest.mark.live
 @needs_program("redis-server")
 @needs(privileges.unsupported())
 @pytest.mark.parametrize(

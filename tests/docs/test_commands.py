@@ -157,6 +157,7 @@ def marks(page: Path) -> list[pytest.MarkDecorator]:
     return [*slow, pytest.mark.containers] if in_docker else slow
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     "page",
     [pytest.param(page, id=page.stem, marks=marks(page)) for page in PAGES if runnable(page) and page not in CHAPTERS],

@@ -24,6 +24,7 @@ def run(*arguments: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, cwd=cwd, env=env, timeout=PATIENCE_S, check=False)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_scenario_finds_the_bug(tmp_path: Path) -> None:
     scenario = shutil.copytree(EXAMPLES, tmp_path / "examples") / "tinylock.yaml"
@@ -37,6 +38,7 @@ def test_the_scenario_finds_the_bug(tmp_path: Path) -> None:
     assert document["coverage"]["kills"] == 2
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_without_the_kill_nothing_is_wrong(tmp_path: Path) -> None:
     """So it is the bug that is found, and not the module that is wrong."""

@@ -9,6 +9,7 @@ from tests.emulated import machine
 from tests.needed import needs
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
 @needs(None if shutil.which("qemu-system-aarch64") else "there is no emulator: see tests/emulated/needs")

@@ -19,6 +19,8 @@ from tests.mutants.plan import Plan, drawn
 from tests.release.parts import DECIDING
 
 MAP_FILE = Path("build/mutants/map.json")
+#: The other tests would double the cost of the map, and seldom assert a decision.
+TESTS = [*(path for path in DECIDING if path != "tests/mutants/"), "tests/fencepost/commands/"]
 
 
 def parse_options() -> argparse.Namespace:
@@ -27,7 +29,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--count", type=int, default=50, help="the size of the sample; default: %(default)s")
     parser.add_argument("--areas", nargs="+", choices=AREAS, default=DEFAULT_AREAS)
     parser.add_argument("--files", nargs="+", type=os.path.relpath, default=[], help="try all their conditions instead")
-    parser.add_argument("--tests", nargs="+", default=DECIDING, help="test files or directories")
+    parser.add_argument("--tests", nargs="+", default=TESTS, help="test files or directories")
     parser.add_argument("--budget", type=float, default=math.inf, help="CPU seconds of tests for each mutant")
     options = parser.parse_args()
     if options.count < 1:

@@ -14,6 +14,7 @@ from tests.nemesis.arena import LIMIT_NS, fault
 from tests.nemesis.loaded import NODES, one_after_the_other, under_load
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.usefixtures("long_budgets")
 async def test_garbage_is_refused_and_nodes_go_on(tmp_path: Path) -> None:

@@ -19,6 +19,7 @@ pytestmark = pytest.mark.usefixtures("long_budgets")
 S = 1_000 * MS
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_faults_of_links(tmp_path: Path) -> None:
     async with under_load(tmp_path, Capability.SHAPE_FRAMES) as arena:
@@ -39,6 +40,7 @@ async def test_faults_of_links(tmp_path: Path) -> None:
     assert "failed authentication" not in logs, "frames that come twice or out of order reach Raft, on either network"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_faults_of_clocks(tmp_path: Path) -> None:
     specs = [
@@ -53,6 +55,7 @@ async def test_faults_of_clocks(tmp_path: Path) -> None:
         await one_after_the_other(arena, specs)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_faults_of_disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # The kill waits so long for a sync to be held: in full, where a node is left with nothing to write.
@@ -85,6 +88,7 @@ def test_what_breaks_the_declared_bound(spec: FaultSpec, breaks: bool) -> None:
     assert ClockBound(0.01, 1000 * MS).broken_by(spec) is breaks
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_only_the_clock_of_leases_excuses_and_one_that_is_turned_is_left_alone(tmp_path: Path) -> None:
     arena = await open_arena(tmp_path, NODES, Lockd(), [Capability.TURN_LEASE_CLOCKS])

@@ -69,6 +69,7 @@ async def test_a_delay_takes_effect_on_the_links_of_its_target_and_ends(arena: A
     assert again.options == (("delay", (300, 320)),)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_two_delays_add_up_and_each_ends_for_itself(arena: Arena) -> None:
     cuts = (("n1", "n2"),)
@@ -85,6 +86,7 @@ async def test_two_delays_add_up_and_each_ends_for_itself(arena: Arena) -> None:
     await running
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_link_that_nobody_talks_over_cannot_be_shown_to_be_narrow(
     arena: Arena, monkeypatch: pytest.MonkeyPatch
@@ -101,6 +103,7 @@ async def test_links_without_connections_cannot_be_reset(arena: Arena) -> None:
     assert "no connection" in arena.event("f1", "skipped")["reason"]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_flapping_links_are_cut_on_and_off_and_whole_in_the_end(arena: Arena) -> None:
     nemesis = arena.nemesis([fault("flapping", ("n1",), shape="one", lasts=1600, down=(100, 100), up=(100, 100))])
@@ -115,6 +118,7 @@ async def test_flapping_links_are_cut_on_and_off_and_whole_in_the_end(arena: Are
     assert arena.actions("f1") == FULL
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_flapping_link_stays_cut_while_a_partition_cuts_it(arena: Arena) -> None:
     cuts = (("n1", "n2"),)
@@ -139,6 +143,7 @@ async def test_a_stop_is_a_clean_end(arena: Arena) -> None:
     assert arena.actions("f1") == FULL
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_crash_loop_kills_again_and_again_and_leaves_the_node_running(arena: Arena) -> None:
     spec = fault("crash-loop", ("n3",), down=(50, 100), up=(150, 250))
@@ -227,6 +232,7 @@ class Clients:
         return self._frozen
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("target", "count"), [("one", 1), ("minority", 1), ("majority", 3), ("all", 4)])
 async def test_so_many_clients_freeze_and_thaw(arena: Arena, target: str, count: int) -> None:
@@ -260,6 +266,7 @@ async def test_without_a_holder_nobody_freezes(arena: Arena) -> None:
     assert not clients.frozen()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_kill_waits_for_its_counter_and_still_lasts_as_long(
     arena: Arena, monkeypatch: pytest.MonkeyPatch

@@ -75,6 +75,7 @@ async def test_every_kind_takes_effect_and_ends(arena: Arena) -> None:
     assert lines(log(arena)) == list(range(len(lines(log(arena))))), "and its data is where it always is"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @mounts
 async def test_what_a_node_has_synced_survives_every_kill(arena: Arena) -> None:

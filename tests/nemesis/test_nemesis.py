@@ -60,6 +60,7 @@ async def test_a_partition_takes_effect_and_ends(arena: Arena) -> None:
     assert arena.ledger() == [("f1", "inject"), ("f1", "healed")]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_two_partitions_unite_and_each_heals_its_own(arena: Arena) -> None:
     first = (("n1", "n2"), ("n2", "n1"), ("n1", "n3"))
@@ -80,6 +81,7 @@ async def test_two_partitions_unite_and_each_heals_its_own(arena: Arena) -> None
     assert "n1->n2" not in arena.event("f1", "healed")["evidence"], "it is still cut"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_partition_of_links_that_are_cut_already_is_skipped(arena: Arena) -> None:
     cuts = (("n1", "n2"),)
@@ -154,6 +156,7 @@ async def test_no_leader_is_a_reason_to_skip(arena: Arena, monkeypatch: pytest.M
     assert "the cluster has no leader" in arena.event("f1", "skipped")["reason"]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_kill_takes_a_paused_node_over(arena: Arena) -> None:
     nemesis = arena.nemesis([fault("pause", ("n1", "n2"), lasts=1500), fault("kill", ("n1",), at=600, lasts=2000)])
@@ -167,6 +170,7 @@ async def test_a_kill_takes_a_paused_node_over(arena: Arena) -> None:
     assert arena.actions("f1") == arena.actions("f2") == FULL
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_pause_of_a_killed_node_is_skipped_and_the_kill_heals_alone(arena: Arena) -> None:
     nemesis = arena.nemesis(
@@ -189,6 +193,7 @@ async def test_a_pause_of_a_killed_node_is_skipped_and_the_kill_heals_alone(aren
     assert await arena.place.state("n1") is ProcessState.RUNNING
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_node_that_died_by_itself_is_left_dead(arena: Arena) -> None:
     assert isinstance(arena.place, LocalPlace)
@@ -203,6 +208,7 @@ async def test_a_node_that_died_by_itself_is_left_dead(arena: Arena) -> None:
     assert await arena.place.state("n5") is ProcessState.DEAD
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_partition_kill_and_pause_overlap(arena: Arena) -> None:
     nemesis = arena.nemesis(
@@ -248,6 +254,7 @@ async def test_cancelling_heals_everything(arena: Arena) -> None:
     assert sorted(arena.ledger()) == [(f"f{n}", action) for n in (1, 2, 3) for action in ("healed", "inject")]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_cancelling_in_the_middle_of_an_injection_leaves_nothing(arena: Arena) -> None:
     nemesis = arena.nemesis([fault("kill", "all", lasts=5000), fault("pause", "all", lasts=5000)])
@@ -260,6 +267,7 @@ async def test_cancelling_in_the_middle_of_an_injection_leaves_nothing(arena: Ar
     assert arena.actions("f1") == FULL
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_an_error_in_one_fault_heals_all(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:
     async def broken(node: str) -> None:
@@ -306,6 +314,7 @@ async def test_a_cut_that_does_not_cut_is_skipped(arena: Arena, monkeypatch: pyt
     assert nemesis.resolved() == ()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_what_cannot_be_healed_is_said_after_the_rest_was(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:
     async def refused(node: str) -> None:
@@ -320,6 +329,7 @@ async def test_what_cannot_be_healed_is_said_after_the_rest_was(arena: Arena, mo
     assert ("f1", "healed") not in arena.ledger()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_the_resolved_schedule_does_the_same_again(arena: Arena) -> None:
     arena.lead("n2", 1)
@@ -355,6 +365,7 @@ async def test_the_resolved_schedule_does_the_same_again(arena: Arena) -> None:
     assert arena.event("f1", "injected")["detail"]["cuts"] == cuts
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_the_same_seed_hits_the_same(arena: Arena) -> None:
     specs = [fault("pause", "one", lasts=500), fault("partition", shape="bridge", at=1000, lasts=500)]
@@ -389,6 +400,7 @@ class Waiting:
         return "over"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_only_a_patient_fault_lets_others_begin_while_it_waits_for_its_evidence(arena: Arena) -> None:
     for patient in (True, False):

@@ -16,7 +16,7 @@ from nemesis.cluster_monitor import Monitor
 from tests.nemesis.arena import fault, open_arena
 from tests.patience import HOUR_MS, PATIENCE_S, eventually
 
-pytestmark = pytest.mark.usefixtures("long_budgets")
+pytestmark = [pytest.mark.live, pytest.mark.usefixtures("long_budgets")]
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests import cpu_times
-from tests.release.parts import LINT, PARTS, QUICK, STAGES, Collected, Part, drawn, part_of
+from tests.release.parts import LINT, PARTS, QUICK, STAGES, Collected, Part, by_part, drawn
 from tests.release.progress import Progress, current_commit
 
 FOLDER = Path("build/release")
@@ -127,7 +127,7 @@ def collect() -> tuple[list[Collected], bool]:
 
 
 def plan(part: Part, tests: list[Collected], seed: str, *, whole: bool) -> Work:
-    own = [Collected(LINTERS, ())] if part is LINT else [test for test in tests if part_of(test) is part]
+    own = [Collected(LINTERS, ())] if part is LINT else by_part(tests)[part]
     chosen = [test.id for test in own] if whole else drawn(part, own, seed)
     return Work(part, chosen, len(own), Progress.read(FOLDER / f"{part.name}.json", seed))
 

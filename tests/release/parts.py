@@ -1,7 +1,10 @@
 """The parts of a release, and the tests of each.
 
-Every test belongs to exactly one part, and the last rule of `part_of` takes whatever is left. So a new slow test needs
+Every test belongs to exactly one part, and the last rule of `_part_of` takes whatever is left. So a new slow test needs
 no entry here. Two parts run as a seeded sample, and all others whole.
+
+A test's cost alone must not keep it out of CI, or a weakened rule would go unnoticed. So each offline test function
+of a decision runs there with at least one set of parameters.
 """
 
 import hashlib
@@ -25,6 +28,7 @@ LINT = Part("lint", yields=True)
 SMOKE = Part("smoke", workers=2, dist="loadgroup")
 QUICK = Part("quick", workers=5)
 RECORDINGS = Part("recordings", workers=2, yields=True)
+RULES = Part("rules", workers=2, yields=True)
 MATRICES = Part("matrices", workers=2, yields=True, one_in=20)
 SERVERS = Part("servers", workers=3)
 PLACES = Part("places", workers=3)
@@ -38,7 +42,7 @@ OTHERS = Part("others", workers=3, one_in=50)
 STAGES = (
     (SMOKE, LINT),
     (QUICK,),
-    (SERVERS, RECORDINGS),
+    (SERVERS, RECORDINGS, RULES),
     (PLACES, MATRICES),
     (LOCKS,),
     (TUTORIALS, COMMANDS),
@@ -46,47 +50,25 @@ STAGES = (
 )
 PARTS = {part.name: part for stage in STAGES for part in stage}
 
-#: The slow tests that compute, and hardly start a server.
-OFFLINE = (
-    "tests/checker/",
-    "tests/cluster/explore/",
-    "tests/cluster/node/test_random_runs.py",
-    "tests/cluster/places/test_sim.py",
-    "tests/cluster/test_plain_arguments.py",
-    "tests/compatibility/test_compatibility.py",
-    "tests/compatibility/test_moved_modules.py",
-    "tests/fencepost/audit/test_blind_suites.py",
-    "tests/fencepost/diagnosis/test_innocent_faults.py",
-    "tests/fencepost/diagnosis/test_true_entries.py",
-    "tests/fencepost/findings/",
-    "tests/fencepost/fuzzing/test_fuzz.py",
-    "tests/fencepost/fuzzing/test_histories.py",
-    "tests/fencepost/locktest/clusters/test_slow_services.py",
-    "tests/fencepost/locktest/judging/",
-    "tests/fencepost/locktest/periods/",
-    "tests/fencepost/locktest/planning/",
-    "tests/fencepost/logs/",
-    "tests/fencepost/replays/test_drafts.py",
-    "tests/fencepost/replays/test_reduction.py",
-    "tests/fencepost/suites/test_life_cycle.py",
-    "tests/fencepost/suites/test_thirty_nights.py",
-    "tests/workloads/test_kinds.py",
-    "tests/workloads/test_recipes.py",
-    "tests/workloads/test_shipped_scenarios.py",
-)
+#: The parts that .ci/run names.
+IN_CI = (LINT, SMOKE, QUICK, RECORDINGS, RULES)
+
 #: The tests of verdicts, exemptions, exit codes, acceptances, "fixed" and audits.
 DECIDING = (
     "tests/checker/",
     "tests/compatibility/",
     "tests/fencepost/audit/",
-    "tests/fencepost/commands/",
     "tests/fencepost/findings/",
     "tests/fencepost/gates/",
-    "tests/fencepost/locktest/",
+    "tests/fencepost/locktest/clusters/",
+    "tests/fencepost/locktest/judging/",
+    "tests/fencepost/locktest/periods/",
+    "tests/fencepost/releases/",
     "tests/fencepost/replays/",
     "tests/fencepost/results/",
     "tests/fencepost/runs/",
     "tests/fencepost/suites/",
+    "tests/mutants/",
 )
 #: Where the live tests with the mark `release` run. The rest of them are `COMMANDS`.
 AREAS = {
@@ -113,14 +95,27 @@ class Collected(NamedTuple):
         return "live" in self.marks or "containers" in self.marks
 
 
-def part_of(test: Collected) -> Part:
+def by_part(tests: Collection[Collected]) -> dict[Part, list[Collected]]:
+    """Return the tests of each part. `RULES` has the first test of each deciding function that CI would lack."""
+    parts: dict[Part, list[Collected]] = {part: [] for part in PARTS.values()}
+    in_ci = {test.function for test in tests if _part_of(test) in IN_CI}
+    for test in sorted(tests, key=lambda test: "exhaustive" in test.marks):
+        part = _part_of(test)
+        if part is MATRICES and test.id.startswith(DECIDING) and test.function not in in_ci:
+            part = RULES
+            in_ci.add(test.function)
+        parts[part].append(test)
+    return parts
+
+
+def _part_of(test: Collected) -> Part:
     if "slow" not in test.marks:
         return QUICK
     if "smoke" in test.marks:
         return SMOKE
     if "result_of" in test.fixtures:
         return RECORDINGS
-    if test.id.startswith(OFFLINE):
+    if not test.is_live:
         return MATRICES
     if "release" in test.marks:
         return next((part for part, paths in AREAS.items() if test.id.startswith(paths)), COMMANDS)
@@ -129,7 +124,8 @@ def part_of(test: Collected) -> Part:
 
 def offline_tests_of_ci(tests: Collection[Collected]) -> set[str]:
     """Return the IDs of the tests that mutants meet. The recordings cost too much for that."""
-    return {test.id for test in tests if part_of(test) is QUICK and not test.is_live}
+    parts = by_part(tests)
+    return {test.id for test in parts[QUICK] + parts[RULES] if not test.is_live}
 
 
 def drawn(part: Part, tests: Iterable[Collected], seed: str) -> list[str]:

@@ -50,7 +50,7 @@ def release(*parts):
 
 
 def test_it_carries_on_resumes_at_the_failure_and_then_repeats_what_passed_on_other_code():
-    parts, every_test = ("lint", "quick", "others"), ["sound", "fragile", "late"]
+    parts, every_test = ("lint", "quick", "matrices"), ["sound", "fragile", "late"]
     Path("fragile").touch()
     assert release(*parts) == (1, "FAILED", every_test)
     Path("fragile").unlink()
@@ -65,9 +65,9 @@ def test_it_carries_on_resumes_at_the_failure_and_then_repeats_what_passed_on_ot
     [
         ("lint", "untidy", ""),
         ("servers", "a part without tests", ""),
-        ("others", "test_stale.py", "import gone"),
-        ("others", "conftest.py", "import os\ndef pytest_runtest_call(): os._exit(0)"),
-        ("others", "conftest.py", "import pytest\ndef pytest_runtest_setup(): pytest.skip()"),
+        ("matrices", "test_stale.py", "import gone"),
+        ("matrices", "conftest.py", "import os\ndef pytest_runtest_call(): os._exit(0)"),
+        ("matrices", "conftest.py", "import pytest\ndef pytest_runtest_setup(): pytest.skip()"),
     ],
 )
 def test_missing_evidence_is_no_pass(part, file, text):

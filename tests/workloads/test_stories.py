@@ -41,6 +41,7 @@ def test_no_seed_accuses_the_true_node(path: Path) -> None:
         assert simulate(replace(simulated(path, seed), mutant=None)).violated == ()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @EACH
 def test_a_story_shows_on_real_nodes(path: Path, tmp_path: Path) -> None:
@@ -54,6 +55,7 @@ def test_a_story_shows_on_real_nodes(path: Path, tmp_path: Path) -> None:
     pytest.fail(f"{TRIES} runs on real nodes do not show {wanted}")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @EACH
 def test_true_real_nodes_stand_it(path: Path, tmp_path: Path) -> None:

@@ -72,16 +72,17 @@ def in_recordings(names, folder, runs, calls):
     return tried
 
 
-def test_a_sample_of_recorded_locks(tmp_path):
-    tried = in_recordings(VARIED, tmp_path, runs=2, calls=1)
-    assert {(ONE_HOLDER, "chance"), (ONE_HOLDER, "blind")} <= set(tried)
-
-
-@pytest.mark.slow
-@pytest.mark.exhaustive
-def test_all_recorded_locks(tmp_path):
-    tried = in_recordings(RECORDINGS, tmp_path, runs=12, calls=1)
-    assert {(ONE_HOLDER, "blind"), *product(GUARANTEES, ["chance"])} <= set(tried)
+@pytest.mark.parametrize(
+    ("recordings", "runs", "guarantees"),
+    [
+        (VARIED, 2, [ONE_HOLDER]),
+        pytest.param(RECORDINGS, 12, GUARANTEES, marks=[pytest.mark.slow, pytest.mark.exhaustive]),
+    ],
+    ids=["sample", "all"],
+)
+def test_recorded_locks(tmp_path, recordings, runs, guarantees):
+    tried = in_recordings(recordings, tmp_path, runs=runs, calls=1)
+    assert {(ONE_HOLDER, "blind"), *product(guarantees, ["chance"])} <= set(tried)
 
 
 @pytest.mark.parametrize(("survives", "sort"), [(EVERYTHING, "chance"), ((), "blind")])

@@ -137,6 +137,7 @@ async def test_a_disk_is_full_or_fails(disk: Disk, mode: DiskMode, number: int) 
     assert await says(WRITE_AND_SYNC, disk.data / "old") == "synced"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_disk_stalls_and_who_is_killed_can_die(disk: Disk) -> None:
     disk.order(DiskMode.STALL)
@@ -224,6 +225,7 @@ async def test_a_node_sees_no_hidden_file_and_its_calls_are_its_own(disk: Disk) 
     assert list(calls) == ["create N.tmp", "write N.tmp", "sync N.tmp", "rename N.tmp", "sync ./"]
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     ("call", "keeps", "left"),
     first_quick(
@@ -389,6 +391,7 @@ async def test_it_can_be_killed_as_the_last_process_of_its_mount_namespace(tmp_p
     assert (disk.data / "old").read_text() == "was there"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("etcd")
 async def test_etcd_waits_for_a_stalled_disk_and_goes_on(disk: Disk) -> None:

@@ -13,7 +13,7 @@ from tests import ordinary_user
 from tests.cluster.fuse_disk import postgresql_disk
 from tests.needed import needs
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 
 @pytest.mark.timeout(600)  # a busy machine takes minutes for the thousand files of a database

@@ -135,6 +135,7 @@ class User:
             os.close(file)
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     "volumes", first_quick([False, pytest.param(True, marks=needs(fuse_mount.unsupported_for_volumes()))], 1)
 )
@@ -154,6 +155,7 @@ async def test_seeded_calls_have_the_results_of_a_real_directory(tmp_path, volum
         await disk.mount.end()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_power_cut_undoes_any_calls_that_follow_it(tmp_path):
     async with mounted(tmp_path) as disk:
@@ -190,6 +192,7 @@ async def test_links_share_locks_and_files_outlive_names_and_holes_are_free(tmp_
             assert (file.seek(0, os.SEEK_DATA), file.read()) == (1 << 28, b"end")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_it_holds_more_files_than_it_may_open(tmp_path):
     async with mounted(tmp_path, start=partial(start_piped_process, "prlimit", "--nofile=100")) as disk:

@@ -47,6 +47,7 @@ def test_it_is_a_wheel_whose_record_is_right(made: Path) -> None:
         assert f"Tag: {python}-{abi}-{platform}" in archive.read(f"{name}-{version}.dist-info/WHEEL").decode()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_nodes_and_agents_run_from_it_alone(made: Path, tmp_path: Path) -> None:
     with zipfile.ZipFile(made) as archive:

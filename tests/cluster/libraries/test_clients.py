@@ -56,6 +56,7 @@ async def test_what_the_adapter_calls_certain_is_a_fail(clients: LibraryClients)
     assert (await client.acquire("certainly_fails", 1000, 0)).type == "fail"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("declared", "returned", "released", "bare"),
@@ -121,6 +122,7 @@ async def test_no_call_waits_behind_one_that_was_given_up(clients: LibraryClient
     assert (await (await connect(clients)).acquire("behaves", 1000, 0)).type == "ok"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("clients", [False, True], ids=["routed", "serial"], indirect=True)
 async def test_an_interrupt_between_two_calls_loses_neither(clients: LibraryClients, tmp_path: Path) -> None:
@@ -187,6 +189,7 @@ async def test_the_time_that_a_client_stands_still_is_none_of_its_calls(clients:
     assert (await call).type == "ok"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("fork", [False, True])
 async def test_only_an_exit_that_the_harness_did_not_cause_is_reported(python: Path, tmp_path: Path, fork) -> None:

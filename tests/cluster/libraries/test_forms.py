@@ -73,6 +73,7 @@ async def test_only_the_call_that_creates_an_instance_reports_that_time(start, t
         assert SETUP_MS not in (second.value or {})
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("name", first_quick(["Sync", "section", "Async", "ReturnsAsync"], 1))
 @pytest.mark.parametrize("serial", [False, True])
 async def test_context_managers(start, log, name, serial):
@@ -168,6 +169,7 @@ async def test_a_cancelled_call_leaves_its_task_usable(start, log):
     assert (await client.acquire("k", 1000, 0)).type == "ok"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "released"), [("Blocking", "info"), ("Resigns", "ok"), ("AsyncElection", "info")])
 async def test_elections(start, name, released):
@@ -187,6 +189,7 @@ async def test_elections(start, name, released):
     assert (await client.lost("deposed", grant)).type == "ok"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["Blocking", "Resigns", "AsyncElection"])
 async def test_a_leader_outlives_its_campaign_unless_its_own_callback_raised(start, name):
@@ -202,12 +205,14 @@ async def test_a_leader_outlives_its_campaign_unless_its_own_callback_raised(sta
     await eventually(lambda: lost == [grant], "the notice")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_candidate_may_watch_an_abandoned_lease_for_its_whole_duration(start):
     _, client = await start("Blocking")
     assert (await client.acquire("abandoned", 4000, 0)).type == "ok"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_candidate_gives_up_before_its_call_times_out(start):
     clients, _ = await start("Blocking")
@@ -227,6 +232,7 @@ async def test_forked_clients_have_their_own_adapter_module_and_end_with_the_lau
     await eventually(lambda: all(map(ended, [server, *processes])), "no process is left")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_an_import_that_starts_a_thread_or_fails_is_not_forked(start, tmp_path):
     source = (HERE / "adapter_forms.py").read_text()

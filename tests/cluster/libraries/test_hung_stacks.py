@@ -38,6 +38,7 @@ WAITS = {
 }
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("name", first_quick(list(WAITS), 1))
 async def test_the_outcome_has_the_adapter_s_frames_innermost_first(name, tmp_path):
     prefix, wait = WAITS[name]

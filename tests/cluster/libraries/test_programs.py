@@ -69,6 +69,7 @@ def test_answers_are_found_in_any_output_however_it_is_split(size):
         decode(b"@fencepost yes\n")
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     ("command", "message"),
     first_quick(
@@ -118,6 +119,7 @@ async def test_pause_and_kill_reach_daemons_that_ignore_signals(start, tmp_path)
     await eventually(lambda: all(map(ended, tree)), "all have exited")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_flood_loses_no_answer_and_leaves_a_bounded_log(start, tmp_path):
     one, client = await start(EVAL)

@@ -132,6 +132,7 @@ def test_a_node_that_forgets_its_vote_votes_twice_in_a_term(raft_type: type[Raft
     assert given == votes
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_every_mutant_is_known_by_name_and_runs_as_a_node() -> None:
     for name in names():

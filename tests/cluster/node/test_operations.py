@@ -40,6 +40,7 @@ def get(port: int, path: str) -> tuple[int, str]:
         return error.code, error.read().decode()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_the_admin_port_and_the_dumps(tmp_path: Path) -> None:
     [admin] = free_ports(1)
@@ -81,6 +82,7 @@ def test_a_dump_names_each_result_and_token(tmp_path: Path) -> None:
     assert (missing.returncode, "specify a node's data directory" in missing.stderr) == (255, True)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_an_admin_port_that_is_taken_is_named(tmp_path: Path) -> None:
     with closing(RealCluster(tmp_path, 1)) as made:
@@ -95,6 +97,7 @@ async def test_an_admin_port_that_is_taken_is_named(tmp_path: Path) -> None:
         assert "Traceback" not in got.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_request_that_is_too_large_is_refused_at_its_length(three: RealCluster) -> None:
     await three.serving("n1")
@@ -116,6 +119,7 @@ def test_waiters_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     assert scripts[3].error() == "too-many-waiters"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_members_and_leadership_from_the_command_line(three: RealCluster) -> None:
     client = await three.serving("n1")
@@ -148,6 +152,7 @@ async def test_members_and_leadership_from_the_command_line(three: RealCluster) 
     assert wrong.returncode == 254
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_leader_that_stops_hands_over_first(three: RealCluster) -> None:
     """That it takes no election timeout shows in `test_membership`, where time is virtual."""
@@ -164,6 +169,7 @@ async def test_a_leader_that_stops_hands_over_first(three: RealCluster) -> None:
     assert status["term"] > term
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     secret = tmp_path / "secret"
@@ -196,6 +202,7 @@ async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: 
         assert await client.inspect("a") == Reply("ok", token=1)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_node_whose_log_is_gone_votes_for_nobody_and_joins_again(three: RealCluster) -> None:
     """Two of three have granted a token; with the one that has forgotten it and the third it would come again."""
@@ -223,6 +230,7 @@ async def test_a_node_whose_log_is_gone_votes_for_nobody_and_joins_again(three: 
     assert await (await three.serving("n2")).inspect("a") == Reply("ok", token=1)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_secret_where_none_is_asked_for_is_named(three: RealCluster) -> None:
     await three.serving("n1")
@@ -268,6 +276,7 @@ class FewFiles(RealCluster):
         return ["prlimit", f"--nofile={files}:{files}", *super().argv(node)]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("secret", [None, b"correct horse battery staple"])
 async def test_who_comes_at_the_limit_knows_that_nothing_was_served(tmp_path: Path, secret: bytes | None) -> None:
@@ -302,6 +311,7 @@ async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.Monk
     quiet._storage.close()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),

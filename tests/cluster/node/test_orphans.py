@@ -44,6 +44,7 @@ async def orphans(client: Client, got: dict[str, Reply]) -> list[str]:
     ]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("kills", [2, pytest.param(50, marks=[pytest.mark.exhaustive, pytest.mark.timeout(3000)])])
 async def test_no_lock_is_left_that_no_client_knows_of(three: RealCluster, kills: int) -> None:

@@ -118,6 +118,7 @@ def test_mixed_leases() -> None:
     assert_safe(net)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_mass_expiry_of_5000_leases() -> None:
     """All of them end together (etcd 10686), and the service goes on."""

@@ -56,6 +56,7 @@ def held(net: SimulatedCluster) -> set[int]:
     return {hold.token for hold in core.table.held.values()}
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("snapshot_every", [20, 1000])
 @pytest.mark.parametrize("size", [1, 3, 5])

@@ -48,6 +48,7 @@ async def test_locks_survive_the_leader_and_every_node_serves(three: RealCluster
     assert (await client.acquire("a", 1000)).token == 2
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_after_kill_of_all_nothing_acknowledged_is_lost(three: RealCluster) -> None:
     client = await three.serving("n2")
@@ -61,6 +62,7 @@ async def test_after_kill_of_all_nothing_acknowledged_is_lost(three: RealCluster
     assert (await client.acquire("next", 1000)).token == 21
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_leader_that_is_left_alone_hands_over_to_nobody(tmp_path: Path) -> None:
     """Its time stands still, so no time-out ends it."""
@@ -74,6 +76,7 @@ async def test_a_leader_that_is_left_alone_hands_over_to_nobody(tmp_path: Path) 
         assert await asyncio.to_thread(made.processes[leader].wait, PATIENCE_S) == 0
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_sigterm_stops_a_node_cleanly(one: tuple[RealCluster, Client], tmp_path: Path) -> None:
     cluster, client = one
@@ -88,6 +91,7 @@ async def test_sigterm_stops_a_node_cleanly(one: tuple[RealCluster, Client], tmp
     assert (await (await cluster.serving("n1")).inspect("a")).token == 1
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "garbage",
@@ -116,6 +120,7 @@ async def test_garbage_is_answered_with_an_error_and_the_node_lives(
     assert (await client.status())["term"] == 1
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_node_of_an_earlier_lockd_is_told_to_be_upgraded(one: tuple[RealCluster, Client]) -> None:
     """It named its cluster, and nothing else. That name is what it compares, so it refuses this one as clearly."""
@@ -128,6 +133,7 @@ async def test_a_node_of_an_earlier_lockd_is_told_to_be_upgraded(one: tuple[Real
     assert versioned_cluster_name("lockd") != "lockd"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_client_that_sends_its_frame_byte_by_byte_is_served(one: tuple[RealCluster, Client]) -> None:
     cluster, _ = one
@@ -141,6 +147,7 @@ async def test_a_client_that_sends_its_frame_byte_by_byte_is_served(one: tuple[R
     writer.close()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_client_that_closes_leaves_no_ghost(three: RealCluster) -> None:
     """At once; or a little later without reading; fifty times each, through a node that has to forward."""
@@ -161,6 +168,7 @@ async def test_a_client_that_closes_leaves_no_ghost(three: RealCluster) -> None:
             await asyncio.sleep(0.02)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_client_that_reads_its_grant_and_does_not_acknowledge_leaves_no_ghost(three: RealCluster) -> None:
     leader = await three.leader()
@@ -195,6 +203,7 @@ async def test_a_waiting_acquire_that_is_given_up_is_cancelled(one: tuple[RealCl
             await asyncio.sleep(0.01)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_paused_node_answers_nobody_and_says_so_in_time(three: RealCluster) -> None:
     node = next(n for n in three.ports if n != "n1")
@@ -211,6 +220,7 @@ async def test_a_paused_node_answers_nobody_and_says_so_in_time(three: RealClust
         three.processes[node].send_signal(signal.SIGCONT)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["status", "members list"])
 def test_a_node_that_is_silent_is_said_to_time_out(command: str) -> None:
@@ -219,6 +229,7 @@ def test_a_node_that_is_silent_is_said_to_time_out(command: str) -> None:
     assert (got.returncode, ": timed out; " in got.stderr) == (255, True), got.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_the_command_line(one: tuple[RealCluster, Client]) -> None:
     cluster, _ = one
@@ -237,6 +248,7 @@ async def test_the_command_line(one: tuple[RealCluster, Client]) -> None:
     assert json.loads(got.stdout)["counters"]["grants"] == 1
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
@@ -274,6 +286,7 @@ def test_a_mistake_is_named(arguments: list[str], code: int, message: str, tmp_p
     assert "Traceback" not in got.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_an_address_that_is_taken_is_named(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:

@@ -115,6 +115,7 @@ async def test_kill_and_start_again_at_the_same_address(place: LocalPlace, tmp_p
     assert (tmp_path / "nodes" / "n1" / "node.log").read_text().count("n1 listens") == 2
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_starting_a_running_node_changes_nothing(place: LocalPlace) -> None:
     before = pid(place, "n1")
@@ -141,6 +142,7 @@ async def test_pause_and_resume(place: LocalPlace) -> None:
     assert await until_answers(place, "n2") == before
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_paused_node_can_be_killed_and_stopped(place: LocalPlace, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cluster.places.processes.node_process.STOP_BUDGET_S", PATIENCE_S)
@@ -151,6 +153,7 @@ async def test_a_paused_node_can_be_killed_and_stopped(place: LocalPlace, monkey
     assert [await place.state(node) for node in ("n1", "n2")] == [ProcessState.DEAD] * 2
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_pausing_a_dead_node_is_refused(place: LocalPlace) -> None:
     await place.kill_node("n1")
@@ -181,12 +184,14 @@ async def test_cut_links_stop_real_traffic_in_one_direction(place: LocalPlace) -
     assert await place.probe_link(Link("n1", "n2"), PATIENCE_S)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_probe_of_a_link_to_a_paused_node_fails(place: LocalPlace) -> None:
     await place.pause_node("n2")
     assert not await place.probe_link(Link("n1", "n2"), 0.2)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_names_that_there_are_not_are_refused(place: LocalPlace) -> None:
     with pytest.raises(PlaceError, match="no node n9"):
@@ -221,6 +226,7 @@ async def test_a_program_that_there_is_not_is_a_clear_error_and_leaves_nothing(t
     assert gone(pid(place, "n1"))
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_node_whose_end_was_interrupted_is_started_again(place: LocalPlace) -> None:
     before = await until_answers(place, "n1")
@@ -232,6 +238,7 @@ async def test_a_node_whose_end_was_interrupted_is_started_again(place: LocalPla
     assert await until_answers(place, "n1") != before
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_node_whose_start_was_interrupted_is_there_once(place: LocalPlace) -> None:
     await place.kill_node("n1")
@@ -323,6 +330,7 @@ time.sleep(600)
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_client_is_a_process_whose_links_can_be_cut(place: LocalPlace, tmp_path: Path) -> None:
     reached = await place.add_client("client-0")

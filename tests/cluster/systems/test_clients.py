@@ -31,6 +31,7 @@ coverage: {{operations: 20}}
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs(None if privileges.held() else "needs root for namespaces")
 @pytest.mark.parametrize("broken", [False, True], ids=["correct", "broken"])

@@ -121,6 +121,7 @@ def mirror(channel, monkeypatch):
         server.shutdown()
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("file", [".json", ".bz2"])
 @pytest.mark.parametrize("fault", first_quick(["busy", "cut", "stall"], 1))
 def test_a_failed_download_is_retried(mirror, monkeypatch, file, fault):
@@ -131,6 +132,7 @@ def test_a_failed_download_is_retried(mirror, monkeypatch, file, fault):
     assert any("stalled" in line for line in said) == (fault == "stall")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_slow_download_is_not_given_up(mirror, monkeypatch):
     monkeypatch.setattr(conda, "STALL_S", 2)
@@ -139,6 +141,7 @@ def test_a_slow_download_is_not_given_up(mirror, monkeypatch):
     assert take("98.1")[0].version() == "Redis server v=98.1.0"
 
 
+@pytest.mark.live
 @pytest.mark.usefixtures("without_redis")
 @pytest.mark.slow
 def test_a_mirror_that_always_stalls_is_given_up_and_is_not_the_users_mistake(mirror, monkeypatch):
@@ -149,6 +152,7 @@ def test_a_mirror_that_always_stalls_is_given_up_and_is_not_the_users_mistake(mi
     assert not isinstance(raised.value, DeploymentError)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_mirrors_login_comes_from_netrc_and_a_refusal_is_final(mirror, monkeypatch, tmp_path):
     mirror.login, said = "Basic " + base64.b64encode(b"me:word").decode(), []
@@ -231,6 +235,7 @@ async def test_postgres_on_path_is_preferred_to_debians(tmp_path, monkeypatch):
         await serves(LocalPlace(system, ["n1"], tmp_path))
 
 
+@pytest.mark.live
 @needs(missing(systems.create("zookeeper")))
 @pytest.mark.slow
 async def test_an_apache_zookeeper_on_path_is_preferred_to_debians(tmp_path, monkeypatch):
@@ -247,6 +252,7 @@ async def test_an_apache_zookeeper_on_path_is_preferred_to_debians(tmp_path, mon
     assert f"java.class.path = {home}/" in (tmp_path / "nodes/n1/node.log").read_text()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("place", ["local", pytest.param("docker", marks=pytest.mark.containers)])
 @pytest.mark.parametrize(("name", "version"), [("redis", "8.8"), ("postgresql", "18"), ("etcd", "3.4.16")])

@@ -143,6 +143,7 @@ class Observer:
             assert await self.grant_s() is None, f"a lock was granted during the {name}"
 
 
+@pytest.mark.live
 @pytest.mark.usefixtures("long_budgets")
 @pytest.mark.parametrize(("system", "place"), list(cells()))
 async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):

@@ -53,6 +53,7 @@ def test_a_node_is_told_how_often_to_take_a_snapshot(tmp_path: Path) -> None:
     assert command[command.index("--snapshot-every") + 1] == "100"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_clients_of_every_node_share_the_locks(place: LocalPlace) -> None:
     for node in NODES:
@@ -72,6 +73,7 @@ async def test_clients_of_every_node_share_the_locks(place: LocalPlace) -> None:
         await client.close()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_exactly_one_node_leads(place: LocalPlace) -> None:
     statuses = await agreed(place, NODES)
@@ -82,6 +84,7 @@ async def test_exactly_one_node_leads(place: LocalPlace) -> None:
     assert {"grants", "releases", "expiries", "ghosts"} <= set(leading[0].counters)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_an_incarnation_lasts_as_long_as_the_process(place: LocalPlace) -> None:
     async def incarnation() -> int:
@@ -95,6 +98,7 @@ async def test_an_incarnation_lasts_as_long_as_the_process(place: LocalPlace) ->
     assert await incarnation() != before
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_probes_go_through_links(place: LocalPlace) -> None:
     assert await place.probe_link(Link("n1", "n2"), PATIENCE_S)
@@ -103,6 +107,7 @@ async def test_probes_go_through_links(place: LocalPlace) -> None:
     assert await place.probe_link(Link("n2", "n1"), PATIENCE_S)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_an_isolated_leader_is_replaced_and_the_cluster_mends(place: LocalPlace) -> None:
     statuses = await agreed(place, NODES)
@@ -162,6 +167,7 @@ def test_nodes_that_others_can_reach_share_a_secret_of_the_run(tmp_path: Path) -
     assert Lockd().launch(NodeView("n1", Address("0.0.0.0", 7001), {}, tmp_path)).env["LOCKD_SECRET"] != one
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_system_may_wrap_a_lockd_for_each_call(tmp_path: Path, place: LocalPlace) -> None:
     """Whatever network the nodes are on, and so whether they ask for a secret."""
@@ -173,6 +179,7 @@ async def test_a_system_may_wrap_a_lockd_for_each_call(tmp_path: Path, place: Lo
     assert one == other
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_mutant_runs_in_place_of_the_true_node(tmp_path: Path) -> None:
     place = LocalPlace(Lockd(mutant="every-node-grants"), NODES, tmp_path)

@@ -12,6 +12,7 @@ from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs(None if MariaDB().installed() else "there is no mariadbd: see tests/needs")
 def test_a_starting_server_leaves_the_temporary_tables_of_another_alone(tmp_path):

@@ -80,6 +80,7 @@ async def test_a_server_that_is_not_installed_is_named_with_its_package(tmp_path
         await LocalPlace(Elsewhere(), ["n1"], tmp_path).start()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs(None if privileges.held() else "needs root for namespaces")
 @pytest.mark.parametrize("server", ["redis", "valkey"])

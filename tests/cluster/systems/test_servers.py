@@ -54,6 +54,7 @@ async def test_it_serves_and_recovers_from_a_pause_and_a_kill(name: str, tmp_pat
         await place.close()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.release
 @pytest.mark.parametrize("name", ["lockd", "files"])

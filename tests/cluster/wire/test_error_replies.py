@@ -145,6 +145,7 @@ def test_a_mongodb_error_aborts_its_transaction(in_transaction):
     assert (number in sent and b"session" in sent) is in_transaction
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @on("redis")
 async def test_redis_discards_a_transaction_and_is_busy(tmp_path):
@@ -166,6 +167,7 @@ async def test_redis_discards_a_transaction_and_is_busy(tmp_path):
             assert (await redis(real, *transaction[:4]))[-1].startswith(b"-EXECABORT")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @on("mariadb")
 @pytest.mark.parametrize("query", ["SELECT GET_LOCK('k', 60)", "select 1, get_lock (concat('k'), 60) AS got"])
@@ -190,6 +192,7 @@ async def test_mariadb_answers_an_interrupted_get_lock_with_null(query, tmp_path
         assert injected == f"{provoked}free\n1\n"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @on("postgresql")
 async def test_postgresql_runs_out_of_memory_for_locks(tmp_path):
@@ -203,6 +206,7 @@ async def test_postgresql_runs_out_of_memory_for_locks(tmp_path):
         assert await error(proxy) == await error(place.address("n1")) != []
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @on("zookeeper")
 async def test_zookeeper_denies_a_permission(tmp_path):
@@ -225,6 +229,7 @@ async def test_zookeeper_denies_a_permission(tmp_path):
         assert await create(real, b"/a/b") == injected
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @on("etcd")
 async def test_etcd_has_no_leader(tmp_path):

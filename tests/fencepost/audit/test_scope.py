@@ -18,6 +18,7 @@ from tests.fencepost.audit.file_lock import FLOCK
 from tests.fencepost.printed import unwrapped
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_filter_and_the_untried_faults_are_in_the_page_the_statement_and_verify(tmp_path):
     (tmp_path / "flock.py").write_text(FLOCK)

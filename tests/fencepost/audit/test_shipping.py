@@ -89,7 +89,7 @@ def test_one_pause_of_a_follower_is_no_pass(good, tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "result"),
-    [("", "", "PASSED"), ("name: load", "name: other", "WARNED"), ("mutual-exclusion", "fencing", "WARNED")],
+    [("name: load", "name: other", "WARNED"), ("", "", "PASSED"), ("mutual-exclusion", "fencing", "WARNED")],
 )
 def test_a_scenario_or_guarantee_of_the_baseline_must_not_go_missing(good, tmp_path, old, new, result):
     assert audit(tmp_path / "next", LOAD.replace(old, new) + BASIC, "--baseline", good)[1]["result"] == result
@@ -158,7 +158,9 @@ def test_an_image_is_recognized_by_its_registry_digest_but_not_by_its_tag(good):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scenario", [LOAD + BUG, FAILING_TEST], ids=["run", "test"])
+@pytest.mark.parametrize(
+    "scenario", [LOAD + BUG, pytest.param(FAILING_TEST, marks=pytest.mark.live)], ids=["run", "test"]
+)
 def test_a_bug_is_printed_once(tmp_path, scenario):
     (tmp_path / "load.yaml").write_text(scenario)
     done = fencepost("audit", tmp_path / "load.yaml", "--subject", LOCKD, "--out", tmp_path / "audit")

@@ -44,6 +44,7 @@ def test_only_the_program_that_ran_counts_as_tested(tmp_path, program, used):
     assert (verified.returncode, verified.stdout.split()[0]) == ((0, "tested") if used else (1, "subject"))
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_verify_accepts_the_audited_project_until_its_code_changes(tmp_path):
     (project := tmp_path / "release").mkdir()

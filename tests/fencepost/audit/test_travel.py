@@ -114,6 +114,7 @@ def test_how_a_subject_is_provided(tmp_path, monkeypatch, subject, given, made_b
     assert made == ([made_by] if made_by else [])
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_wheel_is_that_of_the_checkout(tmp_path):
     (tmp_path / "pyproject.toml").write_text("[project]\nname = 'latch'\nversion = '2'\n")

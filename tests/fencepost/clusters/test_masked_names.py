@@ -134,6 +134,7 @@ def test_a_name_was_also_masked_for_a_setting_that_is_no_secret_now(monkeypatch)
     assert (redaction.redact("billing_lock"), redaction.formerly_masked("billing_lock:A")) == ("billing_lock", "***:A")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("password", ["every-node-grants", "mutual-exclusion", "linearizable", "nightly-run-1"])
 def test_a_whole_suite_keeps_its_id_and_its_replay(password, tmp_path, monkeypatch):

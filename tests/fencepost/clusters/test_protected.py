@@ -171,6 +171,7 @@ def grants(folder):
     return sum((event.get("f"), event.get("type")) == ("acquire", "ok") for event in events)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("redis-server")
 @pytest.mark.parametrize(
@@ -224,6 +225,7 @@ def create_mongodb_user(folder, address):
     until(created, "MongoDB's first user", PATIENCE_S)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
@@ -268,6 +270,7 @@ def test_credentials_that_would_be_ignored_are_refused(tmp_path, monkeypatch, fi
         scenarios.load(tmp_path / "s.yaml")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("redis-server")
 @pytest.mark.parametrize(
@@ -292,6 +295,7 @@ def test_a_killed_harness_leaves_no_password(tmp_path, serve, name, text):
     team.assert_no_password(tmp_path, "")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("redis-server")
 @pytest.mark.parametrize(

@@ -206,6 +206,7 @@ def test_a_scenario_is_run_as_it_was_read_whatever_becomes_of_its_file(tmp_path:
     assert runner.load(outcome.folder.scenario) == plan
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "command", [["repro", "--times", "3"], ["fuzz", "--mutant", "every-node-grants", "--seeds", "0..9", "--keep-going"]]
@@ -221,6 +222,7 @@ def test_ctrl_c_while_a_report_is_drawn_ends_what_would_run_more(
     assert len(list(tmp_path.glob("store/x/*"))) == 1
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_what_was_found_is_run_again_also_beside_a_scenario_of_the_same_name(tmp_path: Path) -> None:
     broken = TINY.replace("nodes: 1", "nodes: 2\nmutant: every-node-grants").replace("clients: 1", "clients: 4")
@@ -232,6 +234,7 @@ def test_what_was_found_is_run_again_also_beside_a_scenario_of_the_same_name(tmp
     assert json.loads((tmp_path / folder / "results.json").read_text())["verdict"] == "invalid"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_what_was_found_is_told_also_where_it_can_not_be_kept(tmp_path: Path) -> None:
     (tmp_path / "store").write_text("a file")
@@ -251,6 +254,7 @@ def test_what_commands_do_is_told_in_whole_sentences(command: list[str]) -> None
     assert [line for line in told if line.endswith("...")] == []
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("started", ["name", "path"])
 def test_printed_commands_can_be_typed_as_they_are(tmp_path: Path, started: str) -> None:
@@ -309,6 +313,7 @@ main()
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("module", ["fencepost.commands.app", "typer", "rich.console", "fencepost.runs.runner", "yaml"])
 def test_ctrl_c_while_something_is_loaded_is_quiet(module: str, tmp_path: Path) -> None:
@@ -318,6 +323,7 @@ def test_ctrl_c_while_something_is_loaded_is_quiet(module: str, tmp_path: Path) 
     assert result.stderr == "fencepost: interrupted\n"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_reader_who_has_seen_enough_ends_a_command_that_says_so() -> None:
     reader, writer = os.pipe()
@@ -437,6 +443,7 @@ def test_what_only_lockd_can_is_refused_for_other_systems(command: list[str], sa
     assert (result.returncode, says in result.stderr) == (254, True), result.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_system_is_found_beside_its_scenario_and_from_the_runs_folder(tmp_path: Path) -> None:
     (tmp_path / "mine").mkdir()

@@ -68,6 +68,7 @@ def test_checking_against_a_model_imports_no_rule_about_locks(tmp_path):
     assert not (SLOW_TO_IMPORT | rules) & loaded
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["run", "repro"])
 def test_quiet_still_says_why_the_harness_failed(tmp_path, command):

@@ -116,6 +116,7 @@ main()
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_second_interrupt_ends_the_analysis(tmp_path):
     (tmp_path / "long.yaml").write_text(SHORT.replace("1s", "600s").replace("sim", "local"))

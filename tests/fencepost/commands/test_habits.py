@@ -122,6 +122,7 @@ def test_who_asked_for_json_gets_it_also_for_a_mistake(tmp_path: Path, words: li
     assert document["error"]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_lockd_answers_in_json_also_without_a_node(tmp_path: Path) -> None:
     with socket.socket() as deaf:

@@ -13,12 +13,14 @@ from tests.fencepost.commands.installations import git_url, pipx, wheel
 from tests.patience import PATIENCE_S
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.smoke
 def test_an_installed_wheel_is_whole(tmp_path: Path) -> None:
     assert_whole(tmp_path, wheel)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("install", [git_url, pipx])
 def test_an_installed_tool_is_whole(tmp_path: Path, install: Callable[[Path], Path]) -> None:

@@ -52,6 +52,7 @@ def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(result_of):
     assert failure.source.frames[0].function == "_release"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
     test = replayed("pysyncobj", tmp_path, only=("cluster.power-one",))

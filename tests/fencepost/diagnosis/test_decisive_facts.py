@@ -193,6 +193,7 @@ def test_a_missing_heartbeat_is_one_bug_and_no_wrong_answer(result_of):
     assert "restart" not in entry.text()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_lost_request_that_only_exposed_a_bug_is_not_marked_as_its_culprit(tmp_path):
     entry = bug_entries.entry_of(replayed("redis_py_489", tmp_path).failures[0], tmp_path)

@@ -41,6 +41,7 @@ def test_a_waiter_that_enters_without_a_write_is_one_bug(tmp_path):
     assert (failure.cases, [bool(part.tolerated) for part in failure.parts]) == (("wait",), [True, True])
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_heartbeat_that_ends_is_not_the_bug_of_the_release_that_follows(tmp_path):
     heartbeat, release = replay.replayed("filelock_562", tmp_path).failures
@@ -59,12 +60,14 @@ def test_a_heartbeat_that_ends_is_not_the_bug_of_the_release_that_follows(tmp_pa
     assert (release.source.frames[0].line, release.mistake.name) == (800, UNCHECKED_RELEASE)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_id_of_a_removal_that_was_taken_for_a_short_lease_still_accepts_it(tmp_path):
     failures = replay.replayed("filelock_562", tmp_path, accepting("fba7e93d")).failures
     assert [bool(failure.tolerated) for failure in failures] == [False, True]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_rerun_that_proves_only_the_second_overlap_is_not_the_example(tmp_path):
     recording = replay.load("filelock_562")
@@ -257,6 +260,7 @@ nemesis:
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_run_and_its_replay_name_the_source_line(tmp_path):
     (tmp_path / "unlinks.py").write_text(UNLINKS)
@@ -297,6 +301,7 @@ workload:
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_run_on_a_server_gets_its_line_from_a_second_run_that_is_not_kept(tmp_path):
     (tmp_path / "deletes.py").write_text(DELETES)

@@ -80,6 +80,7 @@ except ValueError:
 }
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("name", first_quick(LOCKS, 2))
 def test_the_sending_line_is_named(name, tmp_path):
     for folder in ("site-packages", "clients", "nodes"):
@@ -114,6 +115,7 @@ print(driver.arrived)
     assert [one.function for one in source.through] == ["send"] * ("jobs" in LOCKS[name])
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("reason", ["raised", "other"])
 @pytest.mark.parametrize(("thread", "function"), [(0, "first"), (1, "second"), (2, None)])

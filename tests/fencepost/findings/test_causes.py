@@ -178,6 +178,7 @@ class MyLock(GetThenDelete):
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("redis-server")
 def test_an_accepted_rounded_lease_does_not_hide_a_new_race(tmp_path):

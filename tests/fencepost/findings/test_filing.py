@@ -166,11 +166,12 @@ def test_only_a_case_that_passes_replaces_another(state):
 
 
 @pytest.mark.slow
-def test_no_planted_bug_hides_another(tmp_path):
-    runs = {name: runs_of(name, tmp_path / name) for name in BROKEN}
-    for known in BROKEN:
+@pytest.mark.parametrize("locks", [list(BROKEN)[:4], list(BROKEN)], ids=["sample", "all"])
+def test_no_planted_bug_hides_another(tmp_path, locks):
+    runs = {name: runs_of(name, tmp_path / name) for name in locks}
+    for known in locks:
         night(tmp_path / known, *runs[known])
-        assert [name for name in BROKEN if not is_new(runs[name], tmp_path / known / "findings")] == [known]
+        assert [name for name in locks if not is_new(runs[name], tmp_path / known / "findings")] == [known]
 
 
 def test_a_search_reopens_a_fixed_bug_only_if_no_other_explains_its_violation(failure, tmp_path):

@@ -50,6 +50,7 @@ def plan_of(scenario):
     return cases.Plan(subject, subject.base)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_periods_use_every_fault_and_command_and_are_valid_scenarios(project, monkeypatch):
     monkeypatch.setattr(disk_faults, "unsupported", lambda _: None)
@@ -106,6 +107,7 @@ def test_random_faults_take_the_leader_away(project, fields, targets):
     assert sum((one.fault, one.target) == ("client-pause", "holder") for one in faults) >= 4
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_compose_file_and_an_adapter_get_a_suite_that_tests_once_and_then_searches(project, monkeypatch):
     monkeypatch.setattr(workflow.install_source, "url", lambda: "https://example.org/fencepost.whl")  # builds no wheel

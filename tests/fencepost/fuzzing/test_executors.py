@@ -30,6 +30,7 @@ scheduler = dask_cluster.scheduler
 FOLDER = Path(__file__).parents[3] / "workloads" / "scenarios"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_dask_worker_that_is_killed_costs_nothing_and_nothing_is_counted_twice(
     scheduler: str, tmp_path: Path
@@ -59,6 +60,7 @@ def test_a_dask_worker_that_is_killed_costs_nothing_and_nothing_is_counted_twice
     assert seen == Counter(range(12))
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_runs_of_a_suite_come_back_from_its_workers(scheduler: str, tmp_path: Path) -> None:
     load = "{kind: mutex, clients: 4, keys: 2, rate: 50/s, lease: 1s, hold: 5ms..100ms}"
@@ -83,6 +85,7 @@ def test_the_runs_of_a_suite_come_back_from_its_workers(scheduler: str, tmp_path
     assert len(list((store / "findings").glob("*/repro.yaml"))) == 1
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_worker_without_fencepost_is_named(scheduler: str, tmp_path: Path) -> None:
     packages = tmp_path / "packages"
@@ -97,6 +100,7 @@ def test_a_worker_without_fencepost_is_named(scheduler: str, tmp_path: Path) -> 
         worker_pools.named(scheduler).open()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_worker_with_other_code_of_the_same_release_is_refused(scheduler: str, tmp_path: Path) -> None:
     packages = tmp_path / "packages"
@@ -110,6 +114,7 @@ def test_a_worker_with_other_code_of_the_same_release_is_refused(scheduler: str,
         worker_pools.named(scheduler).open()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_scheduler_without_workers_is_named(scheduler: str, monkeypatch: pytest.MonkeyPatch) -> None:
     from distributed import Client

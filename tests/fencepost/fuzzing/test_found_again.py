@@ -30,6 +30,7 @@ def commands(told: str) -> list[list[str]]:
     return [shlex.split(line)[2:] for line in lines]
 
 
+@pytest.mark.live
 def test_fuzzing_and_hunting_say_how_to_see_a_failure_again(tmp_path: Path) -> None:
     (tmp_path / "broken.yaml").write_text(BROKEN)
     found = finish(start("fuzz", "broken.yaml", "--mutant", "every-node-grants", "--seeds", "0..9", cwd=tmp_path))
@@ -41,6 +42,7 @@ def test_fuzzing_and_hunting_say_how_to_see_a_failure_again(tmp_path: Path) -> N
         assert finish(start(*words, cwd=tmp_path))[0] == 1, words
 
 
+@pytest.mark.live
 def test_a_mutant_is_hunted_on_real_nodes(tmp_path: Path) -> None:
     (tmp_path / "broken.yaml").write_text(BROKEN)
     code, told, _ = finish(
@@ -61,6 +63,7 @@ def test_a_matrix_that_is_resumed_for_one_mutant_keeps_the_others(tmp_path: Path
     assert [row["mutant"] for row in rows] == ["dead-waiter-blocks", "every-node-grants"]
 
 
+@pytest.mark.live
 def test_what_a_search_has_found_outlives_it(tmp_path: Path) -> None:
     (tmp_path / "broken.yaml").write_text(BROKEN)
     options = ("--mutant", "every-node-grants", "--seeds", "0..99999", "--keep-going")
@@ -81,6 +84,7 @@ def test_a_matrix_begins_with_what_comes_first(tmp_path: Path) -> None:
     assert "| 1 of 1 | 1 |" in (tmp_path / "matrix.md").read_text()
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     "words",
     [
@@ -127,6 +131,7 @@ def test_a_claim_that_there_is_not_cannot_be_shrunk(tmp_path: Path) -> None:
     assert "--claim: found 'foo'; expected one of linearizable, " in complaint
 
 
+@pytest.mark.live
 def test_a_search_keeps_its_best_runs_and_the_next_begins_with_them(tmp_path: Path) -> None:
     (tmp_path / "broken.yaml").write_text(BROKEN)
     search = ("fuzz", "broken.yaml", "--corpus", "kept", "--jobs", "1", "--seeds", "0")

@@ -15,6 +15,7 @@ from tests.needed import needs
 LOCKS = {"etcd": "etcd-lock", "zookeeper": "recipe_lock:RecipeLock"}
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 6))
 @pytest.mark.parametrize("system", [pytest.param(name, marks=needs(missing(systems.create(name)))) for name in LOCKS])

@@ -73,6 +73,7 @@ def cells(request, tmp_path_factory):
     pool.shutdown(cancel_futures=True)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.release
 @pytest.mark.xdist_group("table of locks")

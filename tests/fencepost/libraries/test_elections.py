@@ -27,6 +27,7 @@ workload: {kind: mutex, clients: 3, keys: 1, rate: 20/s, lease: 2s, hold: 200ms,
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["run scenario.yaml", "try election"])
 @pytest.mark.parametrize(("mode", "code"), [("LOCK_EX", 0), ("LOCK_SH", 1)])

@@ -29,6 +29,7 @@ PAGE = DOCS / "findings.md"
 SEEN, TESTED = saved(PAGE.with_suffix(RUNS), RunCounts), saved(PAGE.with_suffix(TESTS), run_summaries.LockTestSummary)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_every_scenario_is_in_the_suite_and_has_facts():
     in_suite = {entry.file.stem for entry in load(shipped.resolve(Path("field"))).entries}

@@ -33,6 +33,7 @@ def pip(*words: str | Path) -> None:
     subprocess.run([sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet", *words], check=True)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @needs_program("redis-server")

@@ -27,6 +27,7 @@ workload:
 SLOW = {"java": "javac", "php": "php", "node": "node", "rust": "cargo"}
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "language",
@@ -44,6 +45,7 @@ def test_each_template_passes_try(tmp_path, language):
     assert tried.returncode == 0, tried.stdout + tried.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_broken_program_is_the_subject_of_a_report_that_runs_elsewhere(tmp_path):
     project = tmp_path / "project"
@@ -64,6 +66,7 @@ def test_a_broken_program_is_the_subject_of_a_report_that_runs_elsewhere(tmp_pat
     assert "differs" not in again.stdout
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_lost_notice_ends_the_hold(tmp_path):
     (tmp_path / "my_lock.yaml").write_text(
@@ -75,6 +78,7 @@ def test_a_lost_notice_ends_the_hold(tmp_path):
     assert json.loads(ran.stdout)["claims"]["mutual-exclusion"]["verdict"] == "valid"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_an_audit_runs_the_released_program_instead_of_the_working_copy(tmp_path):
     fencepost("new", "library", "my-lock", "--language", "sh", cwd=tmp_path)
@@ -101,6 +105,7 @@ command: |
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("killed", [False, True], ids=["ends", "killed"])
 @pytest.mark.parametrize(

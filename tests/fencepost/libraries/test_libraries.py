@@ -130,6 +130,7 @@ def test_a_report_without_its_code_asks_for_that_and_lists_no_adapters(tmp_path:
     assert "redis-py" not in str(raised.value)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_two_holders_are_found_on_a_healthy_server_and_the_control_is_valid(tmp_path: Path) -> None:
     for stretch in STRETCHES:
@@ -143,6 +144,7 @@ def test_two_holders_are_found_on_a_healthy_server_and_the_control_is_valid(tmp_
     assert fine.returncode == 0, fine.stdout + fine.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_first_files_work_as_they_are_and_are_never_overwritten(tmp_path: Path) -> None:
     assert fencepost("new", "library", "my-lock", cwd=tmp_path).returncode == 0
@@ -154,6 +156,7 @@ def test_the_first_files_work_as_they_are_and_are_never_overwritten(tmp_path: Pa
     assert "ends after" in tried.stdout
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_pid_lock_sees_one_host_in_try_as_it_does_in_test(tmp_path: Path) -> None:
     adapter = Path(__file__).parents[1] / "locktest/subtle_locks/filelock_551.py"
@@ -161,6 +164,7 @@ def test_a_pid_lock_sees_one_host_in_try_as_it_does_in_test(tmp_path: Path) -> N
     assert tried.returncode == 0, tried.stdout + tried.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_first_files_of_a_service_work_as_they_are(tmp_path: Path) -> None:
     assert fencepost("new", "system", "my-service", cwd=tmp_path).returncode == 0
@@ -169,6 +173,7 @@ def test_the_first_files_of_a_service_work_as_they_are(tmp_path: Path) -> None:
     assert tried.returncode == 0, tried.stdout + tried.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("kind", "adapter"), [("library", "chaos/first"), ("system", "chaos/first_client")])
 def test_the_first_files_pass_the_test_that_they_recommend(tmp_path: Path, kind: str, adapter: str) -> None:

@@ -115,6 +115,7 @@ def collected(project: pytest.Pytester, *words: str) -> list[str]:
     return [line for line in lines if "::" in line]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_scenarios_are_tests(project: pytest.Pytester) -> None:
     said = project.runpytest_inprocess("-v").stdout.str()
@@ -141,6 +142,7 @@ def test_other_peoples_yaml_is_let_be(project: pytest.Pytester) -> None:
     assert collected(project, "--fencepost-scenarios", "scenarios/c*.yaml") == ["scenarios/calm.yaml::calm"]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_file_that_is_no_scenario_fails_with_what_is_wrong(project: pytest.Pytester) -> None:
     (project.path / "scenarios" / "a-typo.yaml").write_text(CALM.replace("time_limit", "time_limt"))
@@ -150,6 +152,7 @@ def test_a_file_that_is_no_scenario_fails_with_what_is_wrong(project: pytest.Pyt
     assert "Traceback" not in said
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("redis-server")
 def test_a_lock_of_ones_own(project: pytest.Pytester) -> None:

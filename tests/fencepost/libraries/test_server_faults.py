@@ -28,6 +28,7 @@ ROLES = """
 """
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     ("library", "nemesis"),
     [

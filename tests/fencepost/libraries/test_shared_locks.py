@@ -23,6 +23,7 @@ def scenario(folder, library, kind="worker"):
     return folder / "scenario.yaml"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("library", "kind", "violated"),
@@ -50,6 +51,7 @@ def test_only_a_lock_with_readers_is_asked_by_some(tmp_path):
         load(scenario(tmp_path, "Semaphore", "read-write"))
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_semaphore_is_tried_with_all_of_its_permits(tmp_path):
     scenario(tmp_path, "OneTooMany")
@@ -57,6 +59,7 @@ def test_a_semaphore_is_tried_with_all_of_its_permits(tmp_path):
     assert "failed a second client that does not wait: got the lock as well: 3 CLIENTS HOLD IT" in tried.stdout
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["semaphore", "read-write"])
 def test_those_of_zookeeper_keep_their_promises_under_faults(name, tmp_path):

@@ -22,6 +22,7 @@ def written(folder, *words):
     return {file.stem: file for file in set(folder.rglob("*.yaml")) - before}
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("story", first_quick(list(STORIES), 1))
 def test_without_an_adapter_each_story_happens_to_lockd(story, tmp_path):
     done = fencepost("run", written(tmp_path, story)[story], cwd=tmp_path)
@@ -36,6 +37,7 @@ MUTANTS = [
 ]
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(("story", "mutant"), first_quick(MUTANTS, 1))
 def test_a_story_shows_two_holders_of_a_broken_lock(story, mutant, tmp_path):
     file = written(tmp_path, story)[story]
@@ -60,6 +62,7 @@ def test_the_stories_fit_the_servers(adapter, stories, leader, tmp_path):
     assert leader is None or loaded["kill-leader"].roles["old"] == leader
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("adapter", SHIPPED)
 def test_every_shipped_adapter_gets_valid_stories(adapter, tmp_path):
@@ -94,6 +97,7 @@ def test_a_refusal_changes_no_file(words, hint, tmp_path):
     assert {file: file.read_text() for file in tmp_path.iterdir()} == before
 
 
+@pytest.mark.live
 @needs_program("flock")
 @pytest.mark.slow
 def test_a_lock_without_a_lease_ends_with_the_process_of_a_client_that_dies(tmp_path):
@@ -101,6 +105,7 @@ def test_a_lock_without_a_lease_ends_with_the_process_of_a_client_that_dies(tmp_
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.live
 @needs_program("etcd")
 @needs(privileges.unsupported())
 @pytest.mark.slow

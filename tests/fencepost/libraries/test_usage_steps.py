@@ -74,6 +74,7 @@ def write(folder, name, steps, version="3.30.0"):
     return folder / "story.yaml"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "steps", "version", "violated"),

@@ -9,7 +9,7 @@ import pytest
 from tests.fencepost.typed_apart import fencepost
 from tests.patience import STRETCHES, until
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 ADAPTER = Path(__file__).with_name("wild_library.py")
 SCENARIO = """

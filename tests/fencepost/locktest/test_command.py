@@ -31,6 +31,7 @@ def result_of(folder, *words):
     return result
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED)
@@ -57,6 +58,7 @@ def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
     assert call(run, "repro", "repro.yaml").returncode == 1
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.smoke
 def test_a_whole_test_finds_the_race_and_nothing_else(tmp_path):
@@ -69,6 +71,7 @@ def test_a_whole_test_finds_the_race_and_nothing_else(tmp_path):
     }
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_fix_that_changes_the_requests_is_judged_by_the_whole_test(tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED)
@@ -79,6 +82,7 @@ def test_a_fix_that_changes_the_requests_is_judged_by_the_whole_test(tmp_path):
     assert call(tmp_path, "repro", f"{result['folder']}/repro.yaml", "--bisect").returncode == 0
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.release
 def test_a_correct_release_survives_every_fault(tmp_path):
@@ -87,6 +91,7 @@ def test_a_correct_release_survives_every_fault(tmp_path):
     assert [case["state"] for case in result["cases"] if case["name"].startswith("release.")] == ["held"] * 8
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("method", "code"), [("take", 3), ("release", 1), ("__init__", 255)])
 def test_an_adapter_that_always_raises_does_not_pass(method, code, tmp_path):
@@ -107,6 +112,7 @@ class Fallback(Correct):
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("adapter", "causes"),
@@ -190,6 +196,7 @@ class Remembers(Forgets):
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "only", "broken"),
@@ -210,6 +217,7 @@ def test_only_the_case_about_a_mistake_fails(name, only, broken, tmp_path):
     assert result["exit_code"] == len(broken), result
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "processes"), [("Correct", {0, 1, 2}), ("ConnectsAtOnce", {0, 1, 2, 3})])
 def test_a_case_ends_with_a_grant_to_a_client_that_connected_after_its_fault(name, processes, tmp_path):
@@ -219,6 +227,7 @@ def test_a_case_ends_with_a_grant_to_a_client_that_connected_after_its_fault(nam
     assert {one.process for one in history.operations if (one.f, one.outcome) == ("acquire", "ok")} == processes
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_lock_that_shuts_out_a_restarted_client_fails(tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED + USES)
@@ -226,6 +235,7 @@ def test_a_lock_that_shuts_out_a_restarted_client_fails(tmp_path):
     assert (result["exit_code"], {one["claim"] for one in result["failures"]}) == (1, {"available"})
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_no_fault_is_blamed_for_a_lock_that_excludes_no_client(tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED + USES)
@@ -235,11 +245,13 @@ def test_no_fault_is_blamed_for_a_lock_that_excludes_no_client(tmp_path):
     assert {case["fault"] for case in result["cases"]} <= {"no fault", "client killed"}  # one trace kills a client
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_selection_that_matches_nothing_does_not_pass(tmp_path):
     assert result_of(tmp_path, "planted", "-k", "no-such-case")["exit_code"] == 3
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "code"), [("GetThenDelete", 1), ("Correct", 3)])
 def test_the_manuals_scenario_needs_the_request_that_it_names(name, code, tmp_path):
@@ -247,6 +259,7 @@ def test_the_manuals_scenario_needs_the_request_that_it_names(name, code, tmp_pa
     assert call(tmp_path, "run", "my.yaml").returncode == code
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.release
 def test_a_suite_tracks_each_failure_as_a_finding(tmp_path):
@@ -257,6 +270,7 @@ def test_a_suite_tracks_each_failure_as_a_finding(tmp_path):
     assert len(list(tmp_path.rglob("finding.json"))) == 2
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_pytest_fixture_fails_only_a_broken_lock(tmp_path):
     (tmp_path / "test_mine.py").write_text("""
@@ -290,6 +304,7 @@ def test_lock(fencepost_test, lock):
     assert "1. Two holders" in output
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_refused_test_leaves_no_earlier_report(tmp_path):
     for kind in (kinds := ("junit", "html", "markdown")):

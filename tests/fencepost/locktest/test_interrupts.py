@@ -58,6 +58,7 @@ def processes_in(folder):
     return found
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     "phase", [one if one == "running" else pytest.param(one, marks=pytest.mark.slow) for one in PHASES]
 )
@@ -86,6 +87,7 @@ cli.main()
 """
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("module", ["typer", "cluster.pip_requirements"])
 def test_an_interrupt_during_start_up_is_unknown(module, tmp_path):
     command = [sys.executable, "-c", LOADING, module]

@@ -12,7 +12,7 @@ from cluster.places.networks.selection import NAMES
 from tests.fencepost.started import finish, start
 from tests.needed import needs
 
-pytestmark = [pytest.mark.slow, needs(privileges.unsupported())]
+pytestmark = [pytest.mark.live, pytest.mark.slow, needs(privileges.unsupported())]
 
 SCENARIOS = (
     "mutex-partitions",

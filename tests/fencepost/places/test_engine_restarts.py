@@ -33,7 +33,11 @@ nemesis:
   - {fault: kill, target: [n2], at: 2200ms, for: 230s}
 """
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces of an engine need root")]
+pytestmark = [
+    pytest.mark.live,
+    pytest.mark.slow,
+    pytest.mark.skipif(os.geteuid() != 0, reason="namespaces of an engine need root"),
+]
 
 #: A run sees the engine while it ends its containers, or when it is gone.
 STOPPED, GONE = "the engine was stopped, or the containers of", "the Docker engine no longer responds"

@@ -44,7 +44,7 @@ from tests.ssh_hosts import lab
 from workloads import kinds as workload_kinds
 from workloads.interpreter import Interpreter
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 
 @contextlib.contextmanager

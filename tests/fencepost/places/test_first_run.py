@@ -33,6 +33,7 @@ def assert_one_lost_grant(done: subprocess.CompletedProcess[str], folder: Path) 
     assert all(done.stdout.count(claim) > 1 for claim in ("agreement", "crashes") if claim in verdict)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.timeout(400)
 @needs_program("dockerd")
@@ -53,6 +54,7 @@ def test_it_needs_no_registry_image_or_mmdebstrap_under_any_umask(user: str) -> 
         assert_one_lost_grant(done, folder)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_without_docker_the_suggested_command_shows_the_bug(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/docker.sock")

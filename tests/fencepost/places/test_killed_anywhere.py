@@ -15,7 +15,7 @@ from cluster.places.ownership_markers import FOLDER_VARIABLE
 from tests import ordinary_user
 from tests.ordinary_user import ROOT
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 SCENARIO = """
 nodes: 3

@@ -13,6 +13,7 @@ from tests.fencepost.started import finish, start
 from tests.own_engine import own_engine
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="namespaces of an engine need root")
 def test_nodes_run_where_users_are_remapped(tmp_path: Path) -> None:

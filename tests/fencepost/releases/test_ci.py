@@ -50,6 +50,7 @@ def job(folder, provider):
     return nightly, save["with"]["path"]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("provider", WORKFLOWS)
 def test_a_violation_fails_only_the_first_night(tmp_path, provider):
@@ -122,6 +123,7 @@ def test_the_suite_of_a_new_project_injects_faults(tmp_path, kind, adapter):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("micromamba")
 def test_the_github_workflow_passes_actionlint(tmp_path):

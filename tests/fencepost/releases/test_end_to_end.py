@@ -12,7 +12,7 @@ from tests.fencepost.releases.repository import git, installed_fencepost, make, 
 from tests.needed import needs_program
 from tests.wheels import offline
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 
 @needs_program("redis-server")

@@ -26,7 +26,7 @@ from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
 from tests.wheels import offline
 
-pytestmark = [needs_program("redis-server"), pytest.mark.slow]
+pytestmark = [pytest.mark.live, needs_program("redis-server"), pytest.mark.slow]
 
 
 def run(code, *arguments, cwd):

@@ -16,7 +16,7 @@ import yaml
 from tests.fencepost.releases.repository import git, installed_fencepost
 from tests.needed import needs_program
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 LOCK = """
 import socket, time, uuid

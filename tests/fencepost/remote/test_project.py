@@ -201,6 +201,7 @@ def test_a_worker_needs_the_settings_of_a_withheld_file(packaged, home, code, ow
         assert any(requirements.unmet(copy.moved(scenario), copy)) != is_fit
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("step", "mounts", "named", "demanded"),
@@ -248,6 +249,7 @@ services:
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_compose_project_brings_its_contexts_and_mounts_and_its_settings_and_images_are_compared(home, monkeypatch):
     write({"deploy/compose.yaml": COMPOSE, "deploy/conf/.rc": "", "deploy/settings.env": "SYNC=on\n"})

@@ -16,7 +16,7 @@ from tests.fencepost.started import ROOT, finish, start
 from tests.needed import needs_program
 from tests.patience import PATIENCE_S, until
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 scheduler = dask_cluster.scheduler
 

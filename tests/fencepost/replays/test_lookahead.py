@@ -160,6 +160,7 @@ def test_no_trial_starts_that_would_end_too_late(tmp_path):
         fresh.run(Wanted(OUTLINE, 1))
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_process_returns_its_trial_and_a_stopped_one_is_no_evidence(tmp_path):
     fresh = clusters(tmp_path)

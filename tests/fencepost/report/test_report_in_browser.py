@@ -41,11 +41,13 @@ def opened(browser, address, width=1400, **options):
     return page
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(("width", "scheme"), [(400, "dark"), pytest.param(1400, "light", marks=pytest.mark.slow)])
 def test_the_first_screen_tells_the_violation(browser, address, width, scheme):
     tells_the_violation(opened(browser, address, width, color_scheme=scheme), width)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_long_report_is_small_and_tells_the_violation_first(browser, tmp_path):
     path = tmp_path / "report.html"
@@ -76,6 +78,7 @@ def tells_the_violation(page, width):
     page.context.close()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_on_paper_nothing_is_folded(browser, address):
     page = opened(browser, address)
@@ -129,6 +132,7 @@ def test_a_selected_moment_shows_its_calls_and_log_lines_and_a_search_finds_othe
     page.context.close()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_time_that_the_page_has_no_log_for_says_so(browser, tmp_path, monkeypatch):
     monkeypatch.setattr(moments, "LOG_BYTES_MAX", 4_000)

@@ -181,6 +181,7 @@ def holding(secret, folder):
     return [file for file in folder.rglob("*") if file.is_file() and secret in file.read_bytes()]
 
 
+@pytest.mark.live
 @needs_program("ssh-keygen")
 @pytest.mark.slow
 def test_an_audit_does_not_contain_its_signing_key(tmp_path):
@@ -228,6 +229,7 @@ def test_doctor_finds_secrets_in_stores_findings_and_audits(tmp_path, monkeypatc
     assert {line.split()[0] for line in check.says.splitlines()} == {f"{a}/code/library/{b}" for a, b in leaks.items()}
 
 
+@pytest.mark.live
 @needs_program("redis-server")
 @pytest.mark.parametrize("adapter", ["client", "imports"])
 @pytest.mark.slow

@@ -75,6 +75,7 @@ def shell(project, command):
     return subprocess.run([sys.executable, "-m", *command.split()], cwd=project, capture_output=True, text=True)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_run_without_a_grant_names_the_exception(project):
     run = shell(project, "fencepost run no-grant.yaml")
@@ -85,11 +86,13 @@ def test_a_run_without_a_grant_names_the_exception(project):
     assert (again.returncode, NO_GRANT in again.stdout) == (3, True)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_bisect_skips_a_commit_without_a_grant(project):
     assert shell(project, "fencepost repro no-grant.yaml --bisect").returncode == 125
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_suite_without_grants_or_releases_is_not_trustworthy(project):
     suite = shell(project, "fencepost suite no-grant.yaml no-release.yaml --junit j.xml --markdown m.md")
@@ -98,6 +101,7 @@ def test_a_suite_without_grants_or_releases_is_not_trustworthy(project):
         assert (NO_GRANT in text, NO_RELEASE in text, "check passed" in text) == (True, True, False)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_an_audit_without_a_grant_does_not_pass(project):
     audit = shell(project, "fencepost audit no-grant.yaml --subject locks.py --out audit")
@@ -112,6 +116,7 @@ def test_an_audit_and_its_verification_show_caveats(project):
     assert f"waived: {SKIPPED}" in unwrapped(fencepost("audit", "verify", project / "audit").stdout)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_pytest_fails_without_a_grant_and_lists_the_caveats_of_a_pass(project):
     output = shell(project, "pytest locks.py waived.yaml --fencepost-scenarios=waived.yaml --junitxml=j.xml").stdout
@@ -159,6 +164,7 @@ def test_fuzz_applies_the_floor_and_shows_caveats(project, scenario, code):
     assert (search.returncode, f"in 1 run: {SKIPPED}" in search.stdout) == (code, True), search.stdout
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_fuzzing_a_library_without_a_grant_misses_the_floor(project):
     search = shell(project, "fencepost fuzz no-grant.yaml --seeds 1..1")

@@ -18,6 +18,7 @@ checks: [mutual-exclusion, recovery]
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_it_probes_its_nodes_only_briefly(tmp_path, monkeypatch):
     probe, budgets = workload_phases.readiness, tmp_path / "budgets"

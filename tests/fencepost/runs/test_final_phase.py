@@ -56,12 +56,14 @@ def run(steps, lease="4s", **fields):
     return json.loads(results.read_text()), checker.read(results.with_name("history.jsonl"))
 
 
+@pytest.mark.live
 def test_every_client_and_a_fresh_one_take_a_lock_that_was_left_held():
     results, history = run(in_order(acquire(1, "a")), library="file_locks:Flock")
     assert results["claims"]["available"]["verdict"] == "valid"
     assert [one.process for one in history.operations if one.f == "acquire" and one.outcome == "ok"] == [1, 0, 1, 2]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("lock", "verdict"), [("Flock", "invalid"), ("Counting", "valid")])
 def test_a_nested_release_must_not_free_the_lock(lock, verdict):
@@ -71,6 +73,7 @@ def test_a_nested_release_must_not_free_the_lock(lock, verdict):
     assert run(steps, library=f"file_locks:{lock}")[0]["verdict"] == verdict
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("lock", "kind"),
@@ -90,6 +93,7 @@ def test_a_lock_that_stops_working_is_invalid(lock, kind):
     assert available["findings"][0]["data"]["kind"] in (kind, "stuck")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_story_that_has_shown_two_holders_does_not_wait_for_their_leases():
     steps = in_order({**acquire(0, "own", 20_000), "needs": "granted"}, acquire(1, "rival", 20_000))
@@ -97,12 +101,14 @@ def test_a_story_that_has_shown_two_holders_does_not_wait_for_their_leases():
     assert (results["verdict"], len(history.operations)) == ("invalid", 2)
 
 
+@pytest.mark.live
 def test_a_release_that_raises_once_is_tried_again():
     results, history = run(in_order(acquire(1, "a"), release(1, "a")), library="file_locks:ReloadsItsScript")
     assert results["claims"]["available"]["verdict"] == "valid"
     assert [one.outcome for one in history.operations if one.f == "release"] == ["ok", *["info", "ok"] * 2, "ok"]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_release_that_frees_nothing_is_found_right_after_a_fault():
     steps = in_order(acquire(1, "a", 1000), release(1, "a"))
@@ -121,6 +127,7 @@ def test_a_call_that_never_returns_is_a_caveat(error, end_s, warned):
     assert any("1 call never returned" in warning for warning in warnings) is warned
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_short_lease_does_not_hide_a_release_that_frees_nothing():
     steps = [acquire(1, "a", lease_ms=200), release(1, "a")]
@@ -128,6 +135,7 @@ def test_a_short_lease_does_not_hide_a_release_that_frees_nothing():
     assert results["claims"]["available"]["verdict"] == "invalid"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_second_release_that_the_api_does_not_offer_is_not_made():
     steps = in_order(acquire(0, "a"), release(0, "a"), acquire(1, "b"), release(0, "a"), release(1, "b"))
@@ -144,6 +152,7 @@ def test_lockd_may_restart_its_leases():
     assert results["claims"]["available"]["verdict"] == "valid"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_try_honours_unpromised():
     tried = fencepost("try", "file_locks:Blocking")
@@ -151,6 +160,7 @@ def test_try_honours_unpromised():
     assert "is not possible with this API" in tried.stdout
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("lock", "verdict"), [("RaisesOnce", "invalid"), ("ExpectsToRaise", "valid")])
 def test_an_exception_without_a_fault_is_a_violation_unless_it_is_declared(lock, verdict):

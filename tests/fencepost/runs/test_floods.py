@@ -43,6 +43,7 @@ def scenario_of(folder, promises=None, steps="relays"):
     return load(folder / "walk.yaml")
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(("promises", "connections"), [({}, 121), ({"lease": "session"}, 1)])
 async def test_one_process_floods_a_node_and_leaves_no_connection(promises, connections, tmp_path):
     keys, opened, closed, changed = set(), [], [], asyncio.Event()

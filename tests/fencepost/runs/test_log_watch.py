@@ -102,6 +102,7 @@ def test_a_bad_pattern_is_refused(patterns, tmp_path):
         adapter_metadata.find("mine", [tmp_path])
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_each_message_has_its_entry_its_id_and_its_replay(tmp_path):
     (tmp_path / "s.yaml").write_text(SCENARIO % '["role=leader term=[2-9]", "event=started term=[1-9]"]')

@@ -113,6 +113,7 @@ def _plant(folder: Path) -> None:
         (folder / name).write_text(text)
 
 
+@pytest.mark.live
 @needs_program("redis-server")
 def test_a_suite_discloses_no_password(output: Path) -> None:
     _plant(output.parent)
@@ -131,6 +132,7 @@ def test_a_suite_discloses_no_password(output: Path) -> None:
     assert sorted(file.name for file in run.glob("code/*/*.py")) == ["dsn_lock.py", "talkative.py"]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("redis-server")
 def test_a_lock_test_discloses_no_password(output: Path) -> None:

@@ -39,6 +39,7 @@ def project(original, tmp_path):
     return shutil.copytree(original, tmp_path / "project", symlinks=True)
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("recorded", first_quick([True, False], 1), ids=["with run.json", "of an earlier version"])
 @pytest.mark.parametrize("adapter", ["ends", "unknown promise", "not python", "deleted"])
 def test_the_adapter_does_not_change_a_stored_verdict(project, adapter, recorded):
@@ -59,6 +60,7 @@ def test_the_adapter_does_not_change_a_stored_verdict(project, adapter, recorded
     assert fencepost("explain", "--json", cwd=project).stdout == told
 
 
+@pytest.mark.live
 def test_a_changed_verdict_is_noticed(project):
     (run,) = stored_verdicts.runs(project / "store")
     assert list(stored_verdicts.disagreements(run)) == []
@@ -82,6 +84,7 @@ def test_every_engine_warns_if_it_contradicts_the_stored_verdict(tmp_path, how, 
     assert [stored in warning for warning in checked["warnings"]] == ([] if stored == "valid" else [True])
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("redis-server")
 def test_check_explain_and_the_report_agree_with_field_runs_whose_adapters_are_gone(tmp_path, monkeypatch):
@@ -96,6 +99,7 @@ def test_check_explain_and_the_report_agree_with_field_runs_whose_adapters_are_g
     assert [problem for run in runs for problem in stored_verdicts.disagreements(run)] == []
 
 
+@pytest.mark.live
 def test_a_run_with_a_wire_log_is_judged_with_it_whatever_the_engine(project, monkeypatch):
     judged = []
     monkeypatch.setattr(StoredRun, "wire", ["a message"])
@@ -105,6 +109,7 @@ def test_a_run_with_a_wire_log_is_judged_with_it_whatever_the_engine(project, mo
     assert judged == [["a message"]]
 
 
+@pytest.mark.live
 def test_the_promises_decide_this_run(project):
     stored = StoredRun(RunFolder(project / "store/latest"))
     rules = stored.rules
@@ -113,6 +118,7 @@ def test_the_promises_decide_this_run(project):
     assert stored.judge(rules=type(rules)(rules.claims, weaker)).violated == ()
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("content", ["", "[]", '{"format": 1}', '{"format": 2}', "\udcff"])
 def test_an_unreadable_record_is_refused_rather_than_guessed(project, content):
     run = RunFolder(project / "store/latest")
@@ -169,6 +175,7 @@ def test_verify_names_the_claims_that_a_certificate_does_not_mention(tmp_path):
     assert "INVALID" in line
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_further_lines_of_an_exception_cannot_pass_for_output(tmp_path):
     raising = 'raise RuntimeError("first line\\n::error::second line\\nVALID")'

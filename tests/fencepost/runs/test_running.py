@@ -30,6 +30,7 @@ def written(folder: Path, text: str) -> Path:
     return path
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_run_beside_an_event_loop(tmp_path: Path) -> None:
     result = fencepost.run(written(tmp_path, CALM), seed=7, store=tmp_path / "store")
@@ -49,6 +50,7 @@ def test_a_violation_is_told(tmp_path: Path) -> None:
     assert "repro" in result.explain()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_mistakes_are_answered(tmp_path: Path) -> None:
     with pytest.raises(fencepost.UserError, match=r"scenario\.yaml.*no-such-place"):
@@ -57,6 +59,7 @@ def test_mistakes_are_answered(tmp_path: Path) -> None:
         fencepost.run(tmp_path / "nothing.yaml")
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_run_ends_with_the_program_that_waits_for_it(tmp_path: Path) -> None:
     """Also with one that is killed: it would go on for an hour."""

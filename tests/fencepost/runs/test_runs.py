@@ -66,6 +66,7 @@ def check_again(folder: Path, why: str) -> None:
     assert f"cut short   {why}" in stdout
 
 
+@pytest.mark.live
 def test_a_run_leaves_a_verdict_and_a_whole_folder(tmp_path: Path) -> None:
     for stretch in STRETCHES:
         (tmp_path / "s.yaml").write_text(SHORT.format(limit=f"{3 * stretch}s", long="1s"))
@@ -106,6 +107,7 @@ def test_a_run_leaves_a_verdict_and_a_whole_folder(tmp_path: Path) -> None:
     assert (code, json.loads(stdout)["claims"].keys()) == (0, document["claims"].keys())
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_every_key_is_taken_once_more_at_the_end_however_busy_the_clients_were(tmp_path: Path) -> None:
     (tmp_path / "s.yaml").write_text(CROWDED)
@@ -120,6 +122,7 @@ def test_every_key_is_taken_once_more_at_the_end_however_busy_the_clients_were(t
     assert done == [(f, type) for f in calls for type in ("invoke", "ok")]
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_the_first_signal_ends_the_load_and_analyses_what_there_is(
@@ -139,6 +142,7 @@ def test_the_first_signal_ends_the_load_and_analyses_what_there_is(
     assert nodes_of(tmp_path) == []
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_the_second_signal_leaves_at_once(tmp_path: Path, long_run: subprocess.Popen[str]) -> None:
     # It stands still meanwhile, or it might be done before the second. Two of one kind would count as one then.
@@ -151,6 +155,7 @@ def test_the_second_signal_leaves_at_once(tmp_path: Path, long_run: subprocess.P
     assert history_has(tmp_path, '"partition"', '"healed"')
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_harness_that_is_killed_leaves_a_history_to_decide_and_no_node(
     tmp_path: Path, long_run: subprocess.Popen[str]
@@ -165,6 +170,7 @@ def test_a_harness_that_is_killed_leaves_a_history_to_decide_and_no_node(
     assert (code, document["verdict"], "cut_short" in document) == (0, "valid", False), "of the record alone"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_repro_of_a_mutants_run_violates_the_same_claim_again(tmp_path: Path) -> None:
     (tmp_path / "m.yaml").write_text(MUTANT)
@@ -186,6 +192,7 @@ def test_a_repro_of_a_mutants_run_violates_the_same_claim_again(tmp_path: Path) 
     assert (code, json.loads(stdout)["violated"]) == (1, 2), stderr
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_cluster_that_never_gets_ready_is_the_harness_failing(tmp_path: Path) -> None:
     scenario = SHORT.format(limit="3s", long="1s") + "system: tests.fencepost.stillborn:Stillborn\n"

@@ -32,6 +32,7 @@ checks: [mutual-exclusion, fencing]
 """
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @needs_program("etcd")
 def test_clients_really_use_the_nodes_of_their_roles(tmp_path):
@@ -45,6 +46,7 @@ def test_clients_really_use_the_nodes_of_their_roles(tmp_path):
     assert [event.value["node"] for event in round.events if event.f == "leader"][-1] == old != new
 
 
+@pytest.mark.live
 def test_only_the_connections_of_the_given_processes_are_listed():
     with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()):
         address = Address(*server.getsockname())

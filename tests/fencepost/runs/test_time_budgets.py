@@ -38,6 +38,7 @@ def run(folder: Path, place: str, code: int = 255) -> Outcome:
     return outcome
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     ("place", "words"),
     first_quick(

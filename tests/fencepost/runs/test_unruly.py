@@ -53,6 +53,7 @@ def run(folder: Path, system: str, place: str = "sim", time_limit: str = "8s", f
     return runner.run(runner.load(path), folder / "store", make_console(True))
 
 
+@pytest.mark.live
 @pytest.mark.parametrize(
     ("manner", "call"),
     first_quick([*((manner, call) for call in ASYNCHRONOUS for manner in ("clings", "raises")),
@@ -70,6 +71,7 @@ def test_a_run_ends_whatever_a_call_does(tmp_path: Path, manner: str, call: str)
         assert events[-1].time / 1e9 < time_budgets.budget_s(outcome.scenario)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("manner", ["clings", "raises"])
 @pytest.mark.parametrize(
@@ -99,6 +101,7 @@ def test_no_call_of_a_system_is_forgotten() -> None:
     assert {name for name in asked if hasattr(limited, name)} == asked & vars(type(limited)).keys()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("manner", ["raises", "blocks"])
 @pytest.mark.parametrize(("call", "place"), [("version", "sim"), ("launch", "local")])
@@ -111,6 +114,7 @@ def test_a_call_outside_of_the_loop_has_a_limit_as_well(
     assert call in outcome.failure
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_shrinking_ends_whatever_a_call_does(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(logging, "disable", lambda _: None)  # for all that follows
@@ -121,6 +125,7 @@ def test_shrinking_ends_whatever_a_call_does(monkeypatch: pytest.MonkeyPatch, tm
     assert smallest.exists()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_call_that_blocks_the_event_loop_is_interrupted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(event_loop_stalls, "CHECK_INTERVAL_S", 0.2)
@@ -128,6 +133,7 @@ def test_a_call_that_blocks_the_event_loop_is_interrupted(tmp_path: Path, monkey
     assert outcome.failure == "inspect blocked the event loop for 3 s, instead of awaiting"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_one_ctrl_c_ends_a_run_whose_system_swallows_cancellations(tmp_path: Path) -> None:
     over = threading.Event()

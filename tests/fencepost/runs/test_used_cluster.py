@@ -13,6 +13,7 @@ from fencepost.scenario import load
 from tests.fencepost.typed import TINY
 
 
+@pytest.mark.live
 def test_only_a_period_on_used_nodes_starts_although_they_do_not_serve(tmp_path):
     (tmp_path / "s.yaml").write_text(TINY)
     with socket.socket() as refusing:

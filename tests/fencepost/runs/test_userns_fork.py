@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import subprocess
 
+import pytest
+
 from tests import ordinary_user
 
 PROGRAM = """
@@ -30,6 +32,7 @@ for work in (fail, wait, lambda: os._exit(7)):
 """
 
 
+@pytest.mark.live
 def test_a_run_has_rights_and_its_end_is_told_to_who_asked_for_it() -> None:
     command = [*ordinary_user.python(), "-c", PROGRAM]
     done = subprocess.run(command, capture_output=True, text=True, cwd="/", check=False)

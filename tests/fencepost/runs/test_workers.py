@@ -71,6 +71,7 @@ def ancestors(*_):
     return os.getpid(), psutil.Process().parent().ppid()
 
 
+@pytest.mark.live
 @pytest.mark.parametrize("kind", ["local", pytest.param("on_dask", marks=pytest.mark.slow)])
 def test_every_way_in_which_a_call_ends(request, tmp_path, kind):
     interrupter = Interrupter()
@@ -106,6 +107,7 @@ def reports_itself(_, __, link):
     link.ask((None, {"pid": os.getpid()}))
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_deadline_does_not_abandon_a_cluster_that_is_cleaning_up(local, tmp_path, monkeypatch):
     monkeypatch.setattr(worker, "_work", reports_itself)
@@ -120,6 +122,7 @@ async def test_a_deadline_does_not_abandon_a_cluster_that_is_cleaning_up(local, 
     assert (deadline.expired(), process.is_running()) == (True, False)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, Exit.UNKNOWN), (signal.SIGKILL, -signal.SIGKILL)])
 def test_the_parallel_runs_of_a_suite_end_with_it_and_are_checked(tmp_path, number, code):

@@ -58,6 +58,7 @@ def test_servers_that_run_already_have_addresses_and_are_let_be(tmp_path: Path, 
     assert complaint in str(refused.value)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.release
 async def test_a_client_library_works_on_a_server_that_runs_already(tmp_path: Path) -> None:

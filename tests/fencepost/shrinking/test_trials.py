@@ -144,6 +144,7 @@ def test_a_result_stands_though_measuring_its_rate_is_interrupted(
     assert "rate        not measured: interrupted" in capsys.readouterr().out
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_failure_of_real_nodes_gets_small(tmp_path: Path) -> None:
     (tmp_path / "s.yaml").write_text(TWICE.format(mutant="release-ignores-token", place="local"))

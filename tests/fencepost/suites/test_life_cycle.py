@@ -293,10 +293,11 @@ def worst_symptom(outcome):
 
 @pytest.mark.slow
 @pytest.mark.hypothesis
-def test_any_sequence_of_nights(tmp_path_factory, runs, monkeypatch):
+@pytest.mark.parametrize("teams", [2, 8])
+def test_any_sequence_of_nights(tmp_path_factory, runs, monkeypatch, teams):
     monkeypatch.setattr(decision, "RUNS_MAX", 12)
     chosen = settings(
-        max_examples=8,
+        max_examples=teams,
         stateful_step_count=10,
         deadline=None,
         suppress_health_check=list(HealthCheck),

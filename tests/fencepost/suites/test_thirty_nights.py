@@ -5,7 +5,7 @@ import pytest
 from bench.false_fixes import nights_to_fix, of_coins, of_suite
 from tests.fencepost.suites.team import Runs
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("rate", [0.1, 0.3, 0.7])]
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("rate", [0.3, 0.1, 0.7])]
 
 
 @pytest.mark.parametrize("runs_max", [5, 100])

@@ -32,6 +32,7 @@ SUITES = [
 ]
 
 
+@pytest.mark.live
 @pytest.mark.slow  # they measure timeouts, so they need a machine that is not overloaded
 @needs(None if PRESENT else "this Python was installed without its test package")
 @pytest.mark.parametrize(("suite", "make"), SUITES)

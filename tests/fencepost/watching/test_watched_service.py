@@ -30,7 +30,7 @@ from tests.ports import free_ports
 ROOT = Path(__file__).parents[3]
 HERE = Path(__file__).with_name("watched")
 
-pytestmark = needs_program("redis-server")
+pytestmark = [pytest.mark.live, needs_program("redis-server")]
 
 
 @pytest.fixture(scope="module")

@@ -63,6 +63,7 @@ def page(browser, address):
     assert mistakes == []
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     page.goto(address)
@@ -84,6 +85,7 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     assert page.locator("h1").inner_text() == "the report"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_what_is_accepted_is_no_news_and_says_why(page, store, tmp_path):
     [new] = [one for one in storage.load(store / "findings") if one.state == "new"]
@@ -95,6 +97,7 @@ def test_what_is_accepted_is_no_news_and_says_why(page, store, tmp_path):
         assert "accepted (our runbook says so)" in page.locator(".lead").inner_text()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_runs_are_filtered_and_names_stay_text(page, address):
     page.goto(f"{address}/runs")
@@ -108,12 +111,14 @@ def test_runs_are_filtered_and_names_stay_text(page, address):
     assert page.locator("h1").inner_text() == "the report"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_releases_are_compared(page, address):
     page.goto(f"{address}/releases")
     assert page.locator("h1").inner_text() == "lockd 1.1: 1 scenario got worse"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_releases_have_the_trend_of_their_recoveries(page, address):
     page.goto(f"{address}/releases")
@@ -128,6 +133,7 @@ def test_releases_have_the_trend_of_their_recoveries(page, address):
     assert row.locator(".latest").inner_text() == "2.50 s\nof 2.8 s"
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_run_is_followed_live(page, address, store):
     run = store / "going" / "2026-12-07T00-00-00Z"
@@ -144,6 +150,7 @@ def test_a_run_is_followed_live(page, address, store):
         shutil.rmtree(run.parent)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(("width", "scheme"), [(400, "dark"), (1400, "light")])
 def test_every_page_fits(browser, address, width, scheme):

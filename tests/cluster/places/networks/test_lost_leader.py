@@ -12,7 +12,7 @@ from tests import ordinary_user
 from tests.cluster.places.networks import lost_leader
 from tests.needed import needs
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 
 @pytest.mark.parametrize(

@@ -98,6 +98,7 @@ def test_a_library_that_does_not_work_is_none(tmp_path: Path, monkeypatch: pytes
     assert not faketime.installed()
 
 
+@pytest.mark.live
 @pytest.mark.slow
 async def test_a_node_whose_memory_cannot_be_written_has_its_clock_turned_so(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -110,6 +110,7 @@ def _until_gone(processes: list[psutil.Process]) -> None:
     until(lambda: not any(map(_alive, processes)), "every process is gone")
 
 
+@pytest.mark.live
 @NETWORKS
 @pytest.mark.parametrize("way", first_quick(["process", "group"], 1))
 def test_killing_the_harness_ends_its_nodes(tmp_path: Path, way: str, network: str) -> None:
@@ -121,6 +122,7 @@ def test_killing_the_harness_ends_its_nodes(tmp_path: Path, way: str, network: s
         _until_gone(started)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @NETWORKS
 def test_a_harness_that_ends_without_closing_leaves_nothing(tmp_path: Path, network: str) -> None:
@@ -130,6 +132,7 @@ def test_a_harness_that_ends_without_closing_leaves_nothing(tmp_path: Path, netw
         _until_gone(started)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_a_shared_reaper_ends_the_nodes_of_a_killed_harness(tmp_path):
     with _harness(tmp_path, PROXIES, "shared") as (harness, started):

@@ -119,6 +119,7 @@ def test_ours_and_the_machines_clock_stay_as_they_are(child: Child) -> None:
     assert time.time() - time.monotonic() == pytest.approx(before, abs=0.5)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_busy_processes_survive_thousands_of_changes(child: Child) -> None:
     clock = VdsoClock(child.process.pid)
@@ -131,6 +132,7 @@ def test_busy_processes_survive_thousands_of_changes(child: Child) -> None:
     assert child.ahead_s()[0] == about(0)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_many_busy_processes_survive_being_patched() -> None:
     for _ in range(8):

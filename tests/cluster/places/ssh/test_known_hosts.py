@@ -54,6 +54,7 @@ def found(path: Path, name: str) -> bool:
     return subprocess.run(asked, capture_output=True, check=False).returncode == 0
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_names_match_as_for_ssh(tmp_path: Path) -> None:
     lines = [f"{pattern} {MINE}" for pattern in PATTERNS]

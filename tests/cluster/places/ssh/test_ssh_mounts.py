@@ -17,7 +17,7 @@ from tests.cluster.writer import Writer, lines
 from tests.ssh_hosts import ADMIN, PLAIN, Lab, as_user
 
 #: Hosts on which something can be mounted need an image of their own.
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 
 @pytest.fixture(scope="module")

@@ -23,7 +23,7 @@ from tests import ssh_hosts
 from tests.ssh_hosts import ADMIN, PLAIN, Lab, as_user
 
 #: They need an image of their own.
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 READY_S = 60
 

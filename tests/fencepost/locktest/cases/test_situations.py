@@ -157,6 +157,7 @@ def test_seeds_walk_through_the_whole_product_that_a_thorough_test_runs():
     assert set().union(*others) == whole
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["wait-11s", "waiter-overtaken"])
 @pytest.mark.parametrize(("answer", "runs"), [("1 info gave up", 1), ("@ 2\n1 info gave up", 2), (f"1 {RAISED}", 2)])

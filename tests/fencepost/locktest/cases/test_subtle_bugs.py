@@ -15,7 +15,7 @@ from cluster.systems.server import missing
 from tests.needed import needs
 
 LOCKS = Path(__file__).parents[1] / "subtle_locks"
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 
 def on(system, *values):

@@ -12,7 +12,7 @@ from cluster import systems
 from cluster.systems.server import missing
 from tests.needed import needs, needs_program
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 LOCKS = Path(__file__).parents[1] / "subtle_locks"
 

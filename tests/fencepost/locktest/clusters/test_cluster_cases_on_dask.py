@@ -15,7 +15,7 @@ from tests.fencepost.started import finish, start
 from tests.needed import needs, needs_program
 from tests.patience import PATIENCE_S, until
 
-pytestmark = [pytest.mark.slow, needs_program("redis-server"), needs(privileges.unsupported())]
+pytestmark = [pytest.mark.live, pytest.mark.slow, needs_program("redis-server"), needs(privileges.unsupported())]
 
 scheduler = dask_cluster.scheduler
 

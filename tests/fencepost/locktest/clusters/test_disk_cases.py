@@ -189,6 +189,7 @@ def test_the_last_majority_shares_only_the_target_with_the_one_that_took_the_wri
         assert len(scenario.load(tmp_path / "repro.yaml").nemesis) == len(cuts)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 @needs(fuse_mount.unsupported(hosts=True) or privileges.unsupported())

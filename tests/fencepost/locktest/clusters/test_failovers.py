@@ -11,7 +11,7 @@ from fencepost.scenario.adapters import SHIPPED
 from tests.fencepost.typed import fencepost
 from tests.needed import needs
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900), needs(privileges.unsupported())]
+pytestmark = [pytest.mark.live, pytest.mark.slow, pytest.mark.timeout(900), needs(privileges.unsupported())]
 
 
 def run_case(folder, adapter, case):

@@ -93,6 +93,7 @@ def result_with(coverage):
     return LockTestResult("lock", "files", "valid", 0, 1, ".", {}, [], [], [], {}, [], coverage=coverage)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize("traced", [False, True])
 def test_threads_forks_and_killed_clients_count(tmp_path, traced):

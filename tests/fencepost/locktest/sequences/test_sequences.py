@@ -149,6 +149,7 @@ def test_a_search_counts_and_deletes_the_cases_that_pass(tmp_path):
     assert len(list((tmp_path / "cases").iterdir())) == len(test_state.log.runs)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "only", "cause"),

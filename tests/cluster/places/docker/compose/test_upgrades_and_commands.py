@@ -58,6 +58,7 @@ def plan_of(previous=None):
     return Plan(subject, subject.base)
 
 
+@pytest.mark.live
 @pytest.mark.slow
 def test_declarations_become_valid_cases_that_can_be_reproduced(project):
     plan = plan_of("lock:1")
