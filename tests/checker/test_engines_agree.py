@@ -3,6 +3,7 @@
 import json
 import sys
 from dataclasses import replace
+from pathlib import Path
 from unittest import mock
 
 import msgspec
@@ -92,9 +93,9 @@ TAKEN = {
 }
 
 
-def is_declined(text, options, claims, folder):
+def is_declined(events, options, claims, folder):
     """Assert that the engines agree, and return whether the columns left the history to the other."""
-    events, path = script.events(text), folder / "history.jsonl"
+    path = folder / "history.jsonl"
     path.write_bytes(msgspec.json.Encoder().encode_lines(events))
     with mock.patch.object(sys.modules["checker.check"], "read", wraps=checker.read) as read:
         by_columns = checker.check_file(path, claims, options, Engine.COLUMNS)
@@ -105,12 +106,17 @@ def is_declined(text, options, claims, folder):
 @pytest.mark.parametrize("name", [*DECLINED, *DECLINED_WITH_RECOVERY, *TAKEN])
 def test_each_reason_to_decline(name, tmp_path):
     text, options = (DECLINED | DECLINED_WITH_RECOVERY | TAKEN)[name]
-    assert is_declined(text, options, DEFAULT_CLAIMS, tmp_path) == (name in DECLINED)
-    assert is_declined(text, options, (*DEFAULT_CLAIMS, "recovery"), tmp_path) == (name not in TAKEN)
+    assert is_declined(script.events(text), options, DEFAULT_CLAIMS, tmp_path) == (name in DECLINED)
+    assert is_declined(script.events(text), options, (*DEFAULT_CLAIMS, "recovery"), tmp_path) == (name not in TAKEN)
 
 
 @pytest.mark.parametrize("kind", TRAITS)
 def test_two_holders_after_each_kind_of_fault(kind, tmp_path):
     for target in ("n1", "client-0"):
         for options in (NOTHING, promising()):
-            is_declined(HELD + fault(kind, [target]) + SECOND, options, DEFAULT_CLAIMS, tmp_path)
+            is_declined(script.events(HELD + fault(kind, [target]) + SECOND), options, DEFAULT_CLAIMS, tmp_path)
+
+
+def test_a_recorded_run(tmp_path):
+    events = checker.read(Path(__file__).parents[1] / "compatibility/stored/run/history.jsonl").events
+    assert not is_declined(events, replace(promising(), plan=RUN.plan), DEFAULT_CLAIMS, tmp_path)

@@ -11,6 +11,7 @@ import checker
 from checker import DEFAULT_CLAIMS, History, Options, Plan
 from checker.claims.catalog import CATALOG, EXCLUSION
 from checker.promises import EVERYTHING
+from fencepost.results.of_run import result_of
 from tests.checker import generate, script
 from tests.checker.samples import sizes
 from tests.checker.simulated_locks import PERMANENT, Simulation
@@ -64,12 +65,14 @@ def pairs(claims, options):
 
 
 def compared(events, claims, options):
-    """Assert the property, and return how many violations it applied to."""
+    """Assert the property, and that `decide` has the checker's exit codes. Return the number of violations."""
     history, count, known = History.of(events), 0, {}
 
     def violated(arguments):
         if (key := repr(arguments)) not in known:
-            known[key] = set(checker.check(history, *arguments).violated)
+            results = checker.check(history, *arguments)
+            assert results.exit_code == result_of(results).exit
+            known[key] = set(results.violated)
         return known[key]
 
     for name, lenient, strict in pairs(claims, options):

@@ -266,7 +266,7 @@ def test_a_variant_with_faults_of_its_own_has_no_bounds_that_were_meant_for_othe
 
 def test_a_variant_that_violates_a_part_of_what_its_scenario_expects_is_no_finding() -> None:
     scenario = shipped("every-node-grants")
-    expected = replace(scenario.expect, invalid=("linearizable", "recovery"))
+    expected = replace(scenario.expect, invalid=("linearizable", "recovery"), tolerated=("mutual-exclusion",))
     ran = fuzz.run_job(Job(replace(scenario, expect=expected), 3))
     assert "linearizable" in ran.violated
     assert "recovery" not in ran.violated
