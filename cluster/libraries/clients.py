@@ -42,6 +42,7 @@ from cluster.libraries.program_adapter import Program, prepare
 from cluster.libraries.runtime import file_operations, host_name, line_coverage, line_trace, request_sites
 from cluster.places import ownership_markers
 from cluster.places.base import Directory, HostsClients, Place, Process, SupportsClientAdoption
+from cluster.places.networks.async_process import start_process
 from cluster.places.processes.reaper import Reaper
 from cluster.places.proxies.streams import ProxyListener
 from cluster.proxy_bypass import bypassing
@@ -244,7 +245,7 @@ class LibraryClients:
     def _spawn(self, name: str) -> Spawn:
         launcher, hosts = self._launcher, self._hosts
         forks = launcher is not None and launcher.forks and self.adapter.program is None and name not in self.unforked
-        spawn: Spawn = launcher.spawn if launcher and forks else asyncio.create_subprocess_exec
+        spawn: Spawn = launcher.spawn if launcher and forks else start_process
         if hosts is None:
             return spawn
         if not (forks and isinstance(hosts, SupportsClientAdoption) and (adopt := hosts.client_adopter())):

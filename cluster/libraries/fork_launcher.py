@@ -19,6 +19,7 @@ from typing import Any
 
 from cluster.libraries.client_process import CLIENT_VARIABLE, START_BUDGET_S
 from cluster.places.base import Process
+from cluster.places.networks.async_process import start_process
 from cluster.places.networks.namespace_syscalls import pidfd_open
 from cluster.places.processes import reaper
 from cluster.venvs import Environment
@@ -73,7 +74,7 @@ class Launcher:
             if before + after not in self._controls:
                 self._controls[before + after] = await self._start_server(before, after, options["env"])
         if (control := self._controls[before + after]) is None:
-            return await asyncio.create_subprocess_exec(*argv, **options)
+            return await start_process(*argv, **options)
         changes = dict(options["env"].items() - self._environments[control].items())
         async with self._forking:
             ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)

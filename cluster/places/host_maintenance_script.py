@@ -129,13 +129,21 @@ def find(tool: str) -> str | None:
     return shutil.which(tool, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin:/usr/local/sbin")
 
 
-#: Rewrites a process's vDSO with the same bytes. A kernel may forbid writes to code even where it allows writes to
-#: data.
-REWRITE = (
-    "import os, sys; own = '/proc/' + sys.argv[1];"
-    " at = int(next(line for line in open(own + '/maps') if '[vdso]' in line).split('-')[0], 16);"
-    " memory = os.open(own + '/mem', os.O_RDWR); os.pwrite(memory, os.pread(memory, 8, at), at)"
-)
+#: Rewrites a process's vDSO with the same bytes, as its tracer if it may be (0x4206 is PTRACE_SEIZE). A kernel may
+#: forbid writes to code even where it allows writes to data.
+REWRITE = """\
+import ctypes, os, sys
+own = '/proc/' + sys.argv[1]
+at = int(next(line for line in open(own + '/maps') if '[vdso]' in line).split('-')[0], 16)
+memory = os.open(own + '/mem', os.O_RDWR)
+traces = ctypes.CDLL(None).ptrace(*map(ctypes.c_long, (0x4206, int(sys.argv[1]), 0, 0))) == 0
+try:
+    os.pwrite(memory, os.pread(memory, 8, at), at)
+except OSError:
+    if traces:
+        sys.exit('this kernel lets not even a tracer write to code; boot it with proc_mem.force_override=ptrace')
+    sys.exit('only a tracer may write to code, and ptrace is forbidden; allow it in seccomp, AppArmor or SELinux')
+"""
 
 
 def memory(sudo: bool) -> str:

@@ -5,10 +5,12 @@ Its clock counts instructions, so its timeouts hold however little CPU time the 
 
 from __future__ import annotations
 
+import lzma
 import shlex
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -20,7 +22,9 @@ DEBIAN_PACKAGES = (
     "coreutils,libc-bin,base-files,mount"
 )
 LIBRARIES = ("pytest", "pytest-asyncio", "docker", "msgspec", "psutil", "packaging", "pyyaml", "paramiko", "uv")
-BOOT_MODULES = ("virtio_mmio", "virtio_blk", "crc32c_generic", "ext4")
+BOOT_MODULES = ("virtio_mmio", "virtio_blk", "ext4")
+EXTRACT = ("--variant=extract", "--skip=check/qemu", "--arch=arm64")
+MIRROR = "http://deb.debian.org/debian"
 
 
 def call(*command: object, **options) -> str:
@@ -35,20 +39,44 @@ def debian() -> Path:
     with cache.locked(root):
         if not (root / "complete").exists():
             shutil.rmtree(root, ignore_errors=True)
-            options = ("--variant=extract", "--skip=check/qemu", "--arch=arm64", f"--include={DEBIAN_PACKAGES}")
-            call("mmdebstrap", *options, "bookworm", root)
+            call("mmdebstrap", *EXTRACT, f"--include={DEBIAN_PACKAGES}", "bookworm", root)
             _configure(root, pins)
             (root / "complete").touch()
     return root
 
 
-def _configure(root: Path, pins: Sequence[str]) -> None:
-    """Do the work of the packages' scripts, which this processor cannot run, and add the Python libraries."""
+def newest_kernel() -> Path:
+    """Return a directory with the kernel of Debian's stable backports and its modules, as of this month."""
+    root = cache.cache_folder() / "emulated" / f"kernel-{time.strftime('%Y-%m')}"
+    with cache.locked(root):
+        if not (root / "complete").exists():
+            shutil.rmtree(root, ignore_errors=True)
+            sources = (f"deb {MIRROR} {suite} main" for suite in ("stable", "stable-backports"))
+            call("mmdebstrap", *EXTRACT, "--include=linux-image-arm64/stable-backports", "stable", root, *sources)
+            if not (root / "lib").exists():
+                (root / "lib").symlink_to("usr/lib")
+            _index_modules(root)
+            (root / "complete").touch()
+    return root
+
+
+def _index_modules(root: Path) -> None:
+    """Remove the drivers of absent hardware, unpack the other modules, and record their dependencies."""
     (modules,) = root.glob("lib/modules/*")
     drivers = [one for one in modules.glob("kernel/drivers/*/") if one.name not in ("virtio", "block", "net")]
-    for unused in (*drivers, *modules.glob("kernel/drivers/net/*/"), root / "usr/share/doc", root / "usr/share/locale"):
+    for unused in (*drivers, *modules.glob("kernel/drivers/net/*/"), *modules.glob("dtb"), modules / "kernel/sound"):
         shutil.rmtree(unused)
+    for packed in list(modules.rglob("*.ko.xz")):
+        packed.with_suffix("").write_bytes(lzma.decompress(packed.read_bytes()))
+        packed.unlink()
     call("depmod", "--basedir", root, modules.name)
+
+
+def _configure(root: Path, pins: Sequence[str]) -> None:
+    """Do the work of the packages' scripts, which this processor cannot run, and add the Python libraries."""
+    _index_modules(root)
+    for unused in ("usr/share/doc", "usr/share/locale"):
+        shutil.rmtree(root / unused)
     (root / "usr/sbin/iptables").symlink_to("iptables-nft")
     (root / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\n")
     (root / "etc/group").write_text("root:x:0:\n")
@@ -86,10 +114,16 @@ def _initramfs(root: Path, folder: Path) -> Path:
     return archive
 
 
-def run(command: Sequence[str], folder: Path) -> str:
+def run(command: Sequence[str], folder: Path, kernel: Path | None = None) -> str:
     """Boot, run the command in a copy of the checkout, and return the console's output, which `folder` also gets."""
     base, root, disk, console = debian(), folder / "root", folder / "disk", folder / "console.log"
     call("cp", "--archive", *["--link"] * (base.stat().st_dev == folder.stat().st_dev), base, root)
+    if kernel is not None:
+        shutil.rmtree(root / "lib/modules")
+        shutil.copytree(kernel / "lib/modules", root / "lib/modules", symlinks=True)
+    kernel = kernel or base
+    image, *_ = *kernel.glob("lib/modules/*/vmlinuz"), *kernel.glob("boot/vmlinuz-*")
+    initramfs = _initramfs(root, folder / "initramfs")
     call(sys.executable, "-m", "compileall", "-q", CHECKOUT / "cluster", CHECKOUT / "nemesis")
     for package in ("checker", "cluster", "nemesis", "tests"):
         shutil.copytree(CHECKOUT / package, root / "opt" / package)
@@ -103,7 +137,7 @@ def run(command: Sequence[str], folder: Path) -> str:
         call(
             *("qemu-system-aarch64", "-M", "virt", "-cpu", "cortex-a72", "-m", "2G", "-icount", "shift=0"),
             *("-nic", "none", "-display", "none", "-serial", f"file:{console}", "-no-reboot"),
-            *("-kernel", *base.glob("boot/vmlinuz-*"), "-initrd", _initramfs(base, folder / "initramfs")),
+            *("-kernel", image, "-initrd", initramfs),
             *("-append", "console=ttyAMA0 quiet panic=-1 apparmor=0 mitigations=off cryptomgr.notests"),
             *("-drive", f"file={disk},format=raw,if=none,id=root,cache=unsafe"),
             *("-device", "virtio-blk-device,drive=root"),
@@ -111,3 +145,12 @@ def run(command: Sequence[str], folder: Path) -> str:
     finally:
         disk.unlink()
     return console.read_text(errors="replace")
+
+
+def check_mechanisms(selection: str, folder: Path, kernel: Path | None = None) -> None:
+    """Assert that the tests of `mechanisms.py` pass which `selection` names, as `-k` does."""
+    options = ["--noconftest", "--tb=short", "--color=no", "-vrP", "-k", selection]
+    options += ["-p", "tests.emulated.early_failures", "-o", "asyncio_default_fixture_loop_scope=module"]
+    console = run(["python3", "-m", "pytest", *options, "tests/emulated/mechanisms.py"], folder, kernel)
+    print(console)
+    assert "the command exited with 0" in console

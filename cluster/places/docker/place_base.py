@@ -46,6 +46,7 @@ from cluster.places.docker.engine import Engine
 from cluster.places.docker.networks import Networks
 from cluster.places.docker.node_base import ContainerNode
 from cluster.places.link_interface import LinkDelegation, Links
+from cluster.places.networks.async_process import start_process
 from cluster.places.processes import vdso_clock
 from cluster.places.processes.reaper import Reaper
 from cluster.systems.base import MAIN_PORT, Address, System, redirects_clients
@@ -185,7 +186,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         return await self._client_links.add_client(client)
 
     async def start_client(self, client: str, *argv: str, **options: Any) -> Process:
-        process = await asyncio.create_subprocess_exec(*argv, **options)
+        process = await start_process(*argv, **options)
         self._adopt_client(client, process.pid)
         return process
 

@@ -1,14 +1,17 @@
 """Wraps `subprocess.Popen` in the interface of an asyncio subprocess.
 
-This is for processes that must be started by another thread, such as the one in a virtual host's network namespace.
+This is for processes that must be started by another thread, such as the one in a virtual host's network namespace,
+and for those that a clock fault may trace: `Popen.poll` and Python 3.11's asyncio take a tracee's stop for its exit.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import socket
 import subprocess
+import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
@@ -23,11 +26,16 @@ class HostProcess:
 
     @property
     def returncode(self) -> int | None:
+        if self._process.returncode is None:
+            with contextlib.suppress(ChildProcessError):
+                change = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+                if change is None or change.si_code == os.CLD_TRAPPED:
+                    return None
         return self._process.poll()
 
     async def wait(self) -> int:
         loop = asyncio.get_running_loop()
-        while (code := self._process.poll()) is None:
+        while (code := self.returncode) is None:
             # Only this object reaps the process, so its pid cannot have been reused.
             ended, file = asyncio.Event(), pidfd_open(self.pid)
             loop.add_reader(file, ended.set)
@@ -60,6 +68,23 @@ class PipedProcess(HostProcess):
                 ours.close()
                 raise
         return PipedProcess(process, *await asyncio.open_connection(sock=ours))
+
+
+async def start_process(*argv: str, **options: Any) -> HostProcess | asyncio.subprocess.Process:
+    """Start a node or a client on this machine. Raises OSError."""
+    if not _has_pidfds():  # such a system is older than any that needs tracing
+        return await asyncio.create_subprocess_exec(*argv, **options)
+    return HostProcess(subprocess.Popen(argv, **options))  # noqa: ASYNC220 (asyncio blocks in the same call)
+
+
+def _has_pidfds() -> bool:
+    if sys.platform != "linux":
+        return False
+    try:
+        os.close(pidfd_open(os.getpid()))
+    except OSError:
+        return False
+    return True
 
 
 async def start_piped_process(*argv: str, **options: Any) -> PipedProcess:

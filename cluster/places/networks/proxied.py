@@ -18,7 +18,7 @@ import psutil
 
 from cluster.errors import PlaceError
 from cluster.places.base import LOOPBACK, Capability, Link, LinkCounts, PortCut, Process, Shaping
-from cluster.places.networks.async_process import PipedProcess, start_piped_process
+from cluster.places.networks.async_process import PipedProcess, start_piped_process, start_process
 from cluster.places.processes.reaper import Reaper
 from cluster.places.proxies.port_links import PortLinks
 from cluster.reaping import MARK_VARIABLE
@@ -99,7 +99,7 @@ class ProxiedNetwork:
 
     async def start(self, host: str, *argv: str, **options: Any) -> Process:
         environment = {**(options.pop("env", None) or os.environ), MARK_VARIABLE: self._reaper.mark}
-        process = await asyncio.create_subprocess_exec(*argv, env=environment, **options)
+        process = await start_process(*argv, env=environment, **options)
         try:
             self.watch(host, process.pid)
         except PlaceError:

@@ -22,6 +22,7 @@ from cluster.address import Address
 from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset, ClockSetting, Limits, Process, ProcessState, Usage
+from cluster.places.networks.async_process import start_process
 from cluster.places.processes import listeners
 from cluster.places.processes.cpu_quota import CpuQuota, cpu_time_ns
 from cluster.places.processes.faketime import FaketimeClock
@@ -59,7 +60,7 @@ class NodeProcess:
         *,
         wall: FaketimeClock | None = None,
         serves: Address | None = None,
-        start: Callable[..., Awaitable[Process]] = asyncio.create_subprocess_exec,
+        start: Callable[..., Awaitable[Process]] = start_process,
         **options: Any,
     ) -> None:
         self.log = log
@@ -253,7 +254,7 @@ class NodeProcess:
         return ProcessState.PAUSED if stopped else ProcessState.RUNNING
 
     def _is_stopped(self, status: str) -> bool:
-        return status == psutil.STATUS_STOPPED
+        return status == psutil.STATUS_STOPPED or (self._paused and status == psutil.STATUS_TRACING_STOP)
 
     async def account(self) -> str:
         if self.state() is ProcessState.DEAD:

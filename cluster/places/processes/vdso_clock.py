@@ -2,7 +2,8 @@
 
 Problem. The machine's clock must not change, and libfaketime must be loaded at start-up and does not affect Go.
 However, nearly every Linux program reads the time through the vDSO, a page or two of code that the kernel maps into
-each process. With ptrace permission, `/proc/PID/mem` can write to a process's private copy of it.
+each process. With ptrace permission, `/proc/PID/mem` can write to a process's private copy of it. From
+Linux 7.1 on, only the process's tracer may do so by default, so a write that is refused is repeated as one.
 
 These steps patch a busy process safely:
 
@@ -24,7 +25,6 @@ Direct system calls bypass the vDSO and see the real time.
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import errno
 import functools
 import os
@@ -34,9 +34,10 @@ import struct
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
+from cluster.places.processes import tracing
 from cluster.places.processes.vdso_payloads import PAYLOADS, Payload
 
 #: The variables after the payload: mask, anchor, drift, ahead.
@@ -51,7 +52,8 @@ _WORD = 8
 _DRIFT_UNIT = 1 << 20
 
 #: Explains the EIO that Linux 6.12 and later can be configured to return.
-_PROTECTED = "this kernel protects code pages unless it is booted with proc_mem.force_override=always"
+_PROTECTED = "this kernel lets not even a tracer write to code; boot it with proc_mem.force_override=ptrace"
+_YAMA = "/proc/sys/kernel/yama/ptrace_scope"
 
 #: The architectures that have a payload.
 MACHINES = tuple(PAYLOADS)
@@ -61,14 +63,18 @@ STOP_BUDGET_S = 2.0
 STOP_POLL_S = 0.0005
 ATTEMPTS_MAX = 100
 
-#: From linux/ptrace.h and linux/wait.h.
-_PTRACE_DETACH, _PTRACE_SEIZE, _PTRACE_INTERRUPT, _WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
+#: From linux/wait.h.
+_WAIT_ALL = 0x40000000
 
 _SIGNED_WORD = struct.Struct("<q")
 
 
 class VdsoError(Exception):
-    """The process's clock cannot be skewed."""
+    """The process's clock cannot be skewed. If there is a remedy, it follows a semicolon."""
+
+
+class _PrivilegeError(VdsoError):
+    """A process with more privileges would have succeeded."""
 
 
 def supported() -> bool:
@@ -77,11 +83,11 @@ def supported() -> bool:
 
 
 @functools.cache
-def refusal() -> str | None:
+def refusal(*, privileged: bool = False) -> str | None:
     """Return why vDSO patching fails on this machine, or None if it works.
 
     This patches a real child process. Only opening its memory would not be enough, because newer kernels may allow
-    writes to data but not to code.
+    writes to data but not to code. With `privileged`, return only a reason that also holds for a privileged process.
     """
     waiting = "print(flush=True); input()"
     child = subprocess.Popen([sys.executable, "-I", "-c", waiting], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -89,6 +95,8 @@ def refusal() -> str | None:
     child.stdout.readline()  # it may have no vDSO until it has started
     try:
         VdsoClock(child.pid).shift(0)
+    except _PrivilegeError as problem:
+        return None if privileged else str(problem)
     except VdsoError as problem:
         return str(problem)
     else:
@@ -224,15 +232,22 @@ class VdsoClock:
 
     def _write(self, address: int, data: bytes) -> None:
         with _memory(self.pid) as memory:
+            write = functools.partial(os.pwrite, memory, data, address)
             try:
-                written = os.pwrite(memory, data, address)
-            except OSError as problem:
-                protected = f"; {_PROTECTED}" if problem.errno == errno.EIO else ""
-                raise VdsoError(
-                    f"the memory of process {self.pid} can't be written: {problem.strerror}{protected}"
-                ) from problem
+                written = write()
+            except OSError:
+                written = self._write_as_tracer(write)
             if written != len(data):
                 raise VdsoError(f"a write to the memory of process {self.pid} was incomplete")
+
+    def _write_as_tracer(self, write: Callable[[], int]) -> int:
+        failure = f"the memory of process {self.pid} can't be written"
+        if tracer := tracing.tracer_of(self.pid):
+            raise VdsoError(f"{failure}: process {tracer} traces it already; detach that debugger")
+        try:
+            return tracing.as_tracer(self.pid, write)
+        except OSError as problem:
+            raise _explained(failure, problem) from problem
 
     def _read(self, address: int, size: int) -> bytes:
         with _memory(self.pid) as memory:
@@ -242,24 +257,26 @@ class VdsoClock:
 @contextlib.contextmanager
 def _traced(pid: int) -> Iterator[None]:
     """Stop all threads with ptrace. A container's first process ignores SIGSTOP from inside its namespace."""
-    ptrace = ctypes.CDLL(None, use_errno=True).ptrace
-    ptrace.argtypes = [ctypes.c_long] * 4
     pending_signals: dict[int, int] = {}
     try:
         while running := {int(thread) for thread in _threads(pid)} - pending_signals.keys():
             for thread in running:
-                if ptrace(_PTRACE_SEIZE, thread, 0, 0) != 0:
-                    if ctypes.get_errno() == errno.ESRCH:
-                        continue
-                    raise VdsoError(f"process {pid} can't be stopped: {os.strerror(ctypes.get_errno())}")
-                ptrace(_PTRACE_INTERRUPT, thread, 0, 0)
+                try:
+                    tracing.ptrace(tracing.SEIZE, thread)
+                except ProcessLookupError:
+                    continue
+                except OSError as problem:
+                    raise _explained(f"process {pid} can't be stopped", problem) from problem
+                with contextlib.suppress(ProcessLookupError):
+                    tracing.ptrace(tracing.INTERRUPT, thread)
                 _, status = os.waitpid(thread, _WAIT_ALL)
                 # A signal may arrive before the interrupt does, and must still be delivered.
                 pending_signals[thread] = 0 if status >> 16 else os.WSTOPSIG(status)
         yield
     finally:
         for thread, number in pending_signals.items():
-            ptrace(_PTRACE_DETACH, thread, 0, number)
+            with contextlib.suppress(OSError):  # it has been killed
+                tracing.ptrace(tracing.DETACH, thread, number)
 
 
 @contextlib.contextmanager
@@ -267,14 +284,28 @@ def _memory(pid: int) -> Iterator[int]:
     try:
         memory = os.open(f"/proc/{pid}/mem", os.O_RDWR | os.O_CLOEXEC)
     except OSError as problem:
-        remedy = "run as the process's owner or as root, and check kernel.yama.ptrace_scope"
-        raise VdsoError(f"the memory of process {pid} can't be opened: {problem.strerror}; {remedy}") from problem
+        raise _explained(f"the memory of process {pid} can't be opened", problem) from problem
     try:
         yield memory
     except OSError as problem:
         raise VdsoError(f"the memory of process {pid} can't be read: {problem.strerror}") from problem
     finally:
         os.close(memory)
+
+
+def _explained(failure: str, problem: OSError) -> VdsoError:
+    """Return the error for a failed access to a process, with the remedy that applies to this user and kernel."""
+    if problem.errno == errno.EIO:
+        return VdsoError(f"{failure}: {_PROTECTED}")
+    failure = f"{failure}: {problem.strerror}"
+    if not isinstance(problem, PermissionError):
+        return VdsoError(failure)
+    with contextlib.suppress(OSError), open(_YAMA) as scope:
+        if scope.read().strip() == "3":
+            return VdsoError(f"{failure}; reboot with kernel.yama.ptrace_scope below 3, which forbids all tracing")
+    if os.geteuid() == 0:
+        return _PrivilegeError(f"{failure}; grant CAP_SYS_PTRACE, and allow ptrace in seccomp, AppArmor or SELinux")
+    return _PrivilegeError(f"{failure}; run as root, or sysctl kernel.yama.ptrace_scope=0")
 
 
 def _image(pid: int) -> tuple[int, bytes]:

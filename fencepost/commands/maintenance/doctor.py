@@ -257,13 +257,14 @@ def _netem() -> Check:
 
 def _memory() -> Check:
     """Check that a child process's memory is writable, which vDSO clock faults require."""
-    use, remedy = "needed to skew a running process's clock", "run as root, or sysctl kernel.yama.ptrace_scope=0"
+    use = "needed to skew a running process's clock"
     if not vdso_clock.supported():
         return Check(
             "proc mem", False, f"vDSO patching does not support {platform.machine()}", use, "use x86-64 or arm64"
         )
     if problem := vdso_clock.refusal():
-        return Check("proc mem", False, problem, use, remedy)
+        reason, _, remedy = problem.partition("; ")
+        return Check("proc mem", False, reason, use, remedy or "use another kernel")
     return Check("proc mem", True, "a child process's memory is writable", use)
 
 

@@ -68,4 +68,4 @@ def _clock_problem(place: str) -> str | None:
         problem = vdso_clock.refusal()
         return problem if problem and faketime.library() is None else None
     # In Docker a privileged helper patches the nodes, so this process's own privileges say nothing.
-    return None if vdso_clock.supported() else vdso_clock.refusal()
+    return vdso_clock.refusal(privileged=True)

@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import email.utils
 import errno
 import os
+import signal
 import subprocess
 import sys
+import threading
 import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
+from unittest import mock
 
+import psutil
 import pytest
 
-from cluster.places.processes import vdso_clock
+from cluster.places.networks.async_process import start_process
+from cluster.places.processes import tracing, vdso_clock
 from cluster.places.processes.vdso_clock import VdsoClock, VdsoError
 from tests.needed import needs_program
 from tests.patience import PATIENCE_S
@@ -221,20 +227,54 @@ def _ahead_of(url: str) -> float:
         time.sleep(0.1)
 
 
-def test_that_code_can_be_written_is_tried(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Linux from 6.12 on can be told to refuse that with EIO, also to who may open the file: `proc_mem_foll_force` in
-    fs/proc/base.c leaves out the flag without which nothing is written to pages that are not writable."""
-    vdso_clock.refusal.cache_clear()
-    assert vdso_clock.refusal() is None
+def protect_code(monkeypatch: pytest.MonkeyPatch, *, from_tracers: bool = False) -> None:
+    """Imitate proc_mem.force_override=ptrace, or never. tests/emulated runs the real kernel."""
+    write = os.pwrite
 
-    def refuse(*_: object) -> int:
-        raise OSError(errno.EIO, os.strerror(errno.EIO))
+    def guarded(file: int, data: bytes, at: int) -> int:
+        pid = int(os.readlink(f"/proc/self/fd/{file}").split("/")[2])
+        if from_tracers or tracing.tracer_of(pid) != threading.get_native_id():
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+        return write(file, data, at)
 
-    monkeypatch.setattr(os, "pwrite", refuse)
-    vdso_clock.refusal.cache_clear()
-    refused = vdso_clock.refusal()
-    vdso_clock.refusal.cache_clear()
-    assert refused is not None
-    assert refused.endswith(
-        "Input/output error; this kernel protects code pages unless it is booted with proc_mem.force_override=always"
-    )
+    monkeypatch.setattr(os, "pwrite", guarded)
+
+
+def test_a_clock_moves_where_only_a_tracer_may_write(child: Child, monkeypatch: pytest.MonkeyPatch) -> None:
+    protect_code(monkeypatch)
+    VdsoClock(child.process.pid).shift(3600 * S)
+    assert child.ahead_s()[0] == about(3600)
+    assert tracing.tracer_of(child.process.pid) == 0
+
+
+async def test_a_paused_child_that_is_traced_stays_paused_and_is_not_taken_for_dead() -> None:
+    process = await start_process("sleep", "600")
+    try:
+        os.kill(process.pid, signal.SIGSTOP)
+        while psutil.Process(process.pid).status() != psutil.STATUS_STOPPED:
+            await asyncio.sleep(0.001)
+        assert tracing.as_tracer(process.pid, lambda: process.returncode) is None
+        assert psutil.Process(process.pid).status() == psutil.STATUS_STOPPED
+    finally:
+        os.kill(process.pid, signal.SIGKILL)
+    assert await process.wait() == -signal.SIGKILL
+
+
+@pytest.mark.parametrize(
+    ("forbidden", "user", "scope", "remedy", "stops_helpers"),
+    [
+        ("writes", 0, 0, "proc_mem.force_override", True),
+        ("ptrace", 0, 0, "CAP_SYS_PTRACE", False),
+        ("ptrace", 1000, 2, "run as root", False),
+        ("ptrace", 1000, 3, "reboot", True),
+    ],
+)
+def test_a_refusal_has_the_remedy_that_applies(monkeypatch, tmp_path, forbidden, user, scope, remedy, stops_helpers):
+    protect_code(monkeypatch, from_tracers=forbidden == "writes")
+    if forbidden == "ptrace":
+        monkeypatch.setattr(tracing, "ptrace", mock.Mock(side_effect=OSError(errno.EPERM, "not permitted")))
+    (tmp_path / "scope").write_text(f"{scope}\n")
+    monkeypatch.setattr(vdso_clock, "_YAMA", tmp_path / "scope")
+    monkeypatch.setattr(os, "geteuid", lambda: user)
+    assert remedy in vdso_clock.refusal.__wrapped__().partition("; ")[2]
+    assert bool(vdso_clock.refusal.__wrapped__(privileged=True)) == stops_helpers
