@@ -93,7 +93,7 @@ def _host(item: Item, folder: Path, common: dict[str, Any]) -> Host:
         fields = item.fields(HOST_FIELDS)
         address = fields.need("address", _address, "", _AN_ADDRESS)
     own = common if fields is None else _common(fields, folder, common)
-    own = {"address": address, "user": getpass.getuser(), **_configured(own.get("ssh_config"), address), **own}
+    own = {"address": address, "user": getpass.getuser(), **_configured(own, address), **own}
     if fields is not None and "node_address" in fields:
         inner = fields.get("node_address", _ip, "")
     else:
@@ -101,13 +101,13 @@ def _host(item: Item, folder: Path, common: dict[str, Any]) -> Host:
     return Host(node_address=inner, **own)
 
 
-def _configured(path: Path | None, alias: str) -> dict[str, Any]:
-    if path is None:
+def _configured(given: dict[str, Any], alias: str) -> dict[str, Any]:
+    if "ssh_config" not in given or not alias:
         return {}
     from cluster.places.ssh import openssh_config  # paramiko is slow to import
 
     try:
-        return openssh_config.settings(path, alias)
+        return openssh_config.settings(given["ssh_config"], alias, given.get("user"), given.get("port"))
     except PlaceError as problem:
         raise InvalidValueError(str(problem), "an `ssh_config` that `ssh -F` accepts") from None
 

@@ -47,10 +47,18 @@ class Host:
     ssh_config: Path | None = None
     proxy_jump: str = ""
     proxy_command: str = ""
+    #: The name that was looked up there.
+    alias: str = ""
 
     @property
     def is_proxied(self) -> bool:
         return bool(self.proxy_jump or self.proxy_command)
+
+    def route(self) -> str:
+        """Return words such as "db is admin@10.0.0.1 through gate". A ProxyCommand may contain secrets."""
+        name = f"{self.alias} is " if self.alias not in ("", self.address) else ""
+        via = f" through {self.proxy_jump or 'its ProxyCommand'}" if self.is_proxied else ""
+        return f"{name}{self}{via}"
 
     def __str__(self) -> str:
         return f"{self.user}@{self.address}" + ("" if self.port == SSH_PORT else f":{self.port}")

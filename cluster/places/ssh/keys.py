@@ -84,6 +84,9 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
 def private(path: Path) -> tuple[paramiko.PKey | None, str]:
     """Load a private key, falling back to the SSH agent's copy. Return (key, "") or (None, why an agent is needed).
     Raises PlaceError, or SSHException if the agent fails."""
+    if path.suffix == ".pub":  # as in OpenSSH, it selects one of the agent's keys
+        held = _held(path)
+        return held, "" if held else "is a public key, whose private key no agent has"
     try:
         return paramiko.PKey.from_path(path), ""
     except TypeError:
@@ -103,7 +106,8 @@ def _held(path: Path) -> paramiko.PKey | None:
     could exceed the server's limit on login attempts.
     """
     try:
-        content = base64.b64decode(b"".join(path.read_bytes().splitlines()[1:-1]))
+        text = path.read_bytes()
+        content = base64.b64decode(b"".join(text.split()[1:2] if path.suffix == ".pub" else text.splitlines()[1:-1]))
     except binascii.Error:  # an older format without the public key
         return None
     return next((key for key in paramiko.Agent().get_keys() if key.asbytes() in content), None)

@@ -113,7 +113,7 @@ def prepare(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: 
         if isinstance(found, str):
             problems.append(found)
         else:
-            say(f"{host}: {describe(found)}")
+            say(f"{host.route()}: {describe(found)}")
     if problems:
         raise PlaceError("\n".join(problems))
     for target in dict.fromkeys(found.target for found in looks if not isinstance(found, str)):

@@ -5,6 +5,7 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.places.ssh.openssh_config import jump_hosts
 from fencepost.scenario import ScenarioError, hosts_file
+from tests.needed import needs_program
 
 
 def load(folder, config, hosts="[db]"):
@@ -23,12 +24,40 @@ def test_the_hosts_file_overrides_the_configuration_and_its_includes(tmp_path):
 
 def test_jump_hosts_have_their_own_settings(tmp_path):
     config = "Host db\n HostName 192.0.2.1\n ProxyJump A,me@b:23\nHost A\n ProxyJump c\nHost *\n User all\n"
-    assert list(map(str, jump_hosts(*load(tmp_path, config)))) == ["all@c", "all@A", "me@b:23"]
+    assert list(map(str, jump_hosts(*load(tmp_path, config)))) == ["all@c", "all@a", "me@b:23"]
     with pytest.raises(PlaceError, match="loop"):
         jump_hosts(*load(tmp_path, "HostName 192.0.2.1\nProxyJump gate\n"))
 
 
-@pytest.mark.parametrize("config", ["Port many", "Host", "Include {}/config"])
+@pytest.mark.parametrize("config", ["Port many", "Host", "BindInterface wg0", "ProxyCommand x %z", "Include {}/config"])
 def test_a_broken_configuration_is_bad_input(tmp_path, config):
     with pytest.raises(ScenarioError, match="OpenSSH"):
         load(tmp_path, config.format(tmp_path))
+
+
+MISLEADING = [
+    "Host *.prod\n Include {}/prod",
+    "Match exec false\n Include {}/prod",
+    "Host prod # was db\n HostName 192.0.2.9",
+    "Match !user deploy,*\n HostName 192.0.2.9",
+]
+STAGING = "\nHost db\n HostName 192.0.2.1\n"
+
+
+@needs_program("ssh")
+@pytest.mark.parametrize("config", MISLEADING)
+def test_a_host_is_the_one_that_ssh_reaches_or_is_refused(tmp_path, monkeypatch, config):
+    (tmp_path / "prod").write_text("Host db\n HostName 192.0.2.9\n")
+    assert load(tmp_path, config.format(tmp_path) + STAGING)[0].address == "192.0.2.1"
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert load(tmp_path, STAGING)[0].address == "192.0.2.1"
+    with pytest.raises(ScenarioError, match="install OpenSSH"):
+        load(tmp_path, config.format(tmp_path) + STAGING)
+
+
+@needs_program("ssh")
+def test_conditions_and_tokens_see_the_user_and_port_of_the_hosts_file(tmp_path):
+    config = f"{STAGING}Match user ops\n ProxyCommand tunnel %n %r@%h:%p %%\nHost *\n ProxyJump gate\n"
+    (host,) = load(tmp_path, config, "[{address: db, user: ops, port: 23}]")
+    assert (host.proxy_command, host.proxy_jump, host.key) == ("tunnel db ops@192.0.2.1:23 %", "", None)
+    assert host.route().startswith("db is ops@192.0.2.1:23 through")
