@@ -18,6 +18,7 @@ from typing import Any
 from docker.models.containers import Container
 from docker.models.networks import Network
 from docker.types import IPAMConfig, IPAMPool
+from docker.utils import version_lt
 
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
@@ -51,6 +52,16 @@ class Endpoint:
     aliases: Sequence[str]
     address: str | None
     options: Mapping[str, Any]
+    mac_address: str | None = None
+
+    def settings(self, api_version: str) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return the SDK's arguments for the container, and for its attachment to the nodes' network."""
+        container = {**self.options, "sysctls": PROMPT_SYSCTLS | self.options.get("sysctls", {})}
+        attachment: dict[str, Any] = {"aliases": list(self.aliases), "ipv4_address": self.address}
+        if self.mac_address is not None:
+            # API 1.44 moved it. Older engines ignore the new field, and Engine 29 rejects the old one.
+            (container if version_lt(api_version, "1.44") else attachment)["mac_address"] = self.mac_address
+        return container, attachment
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +115,7 @@ async def lay_out(
 
     def start_agent(node: str, endpoint: Endpoint) -> NodeNetwork:
         client, served = containers.engine.client, (endpoint.port, AGENT_PORT)
-        identity: dict[str, Any] = {"aliases": list(endpoint.aliases), "ipv4_address": endpoint.address}
+        own, identity = endpoint.settings(client.api.api_version)
         attachment: dict[str, Any]
         if outer is None:
             config = {inner.name: client.api.create_endpoint_config(**identity)}
@@ -113,7 +124,7 @@ async def lay_out(
             attachment = {"network": outer.name, "ports": {f"{port}/tcp": (LOOPBACK, 0) for port in served}}
         container = client.containers.create(
             **containers.common(node, AGENT_ROLE),
-            **{**endpoint.options, "sysctls": PROMPT_SYSCTLS | endpoint.options.get("sysctls", {})},
+            **own,
             **attachment,
             command=["python3", "-m", "cluster.places.agents.network_agent", *agent_arguments],
             environment={SECRET_VARIABLE: agents.secret, PORT_VARIABLE: str(endpoint.port)},

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -50,7 +50,8 @@ class ContainerNode:
         self._changes, self._running_after = 0, -1
         self._lock = asyncio.Lock()  # one change at a time
 
-    async def start(self) -> None:
+    async def start(self, by: Callable[[], Awaitable[None]] | None = None) -> None:
+        """Start the container unless it runs, through the engine or `by` another tool."""
         async with self._lock:
             if self._doomed:
                 # An interrupted kill or stop must not leave a dying process that counts as running.
@@ -60,7 +61,7 @@ class ContainerNode:
             await self._ensure_container()
             self._doomed, self._is_shifted, self._pid = False, False, None
             await self.follow_log()
-            await self.start_created()
+            await (by or self.start_created)()
 
     async def start_created(self) -> None:
         """Start a container that exists, and whose log is already followed."""
@@ -94,7 +95,7 @@ class ContainerNode:
             return GRACE_S
         return GRACE_S_MAX if declared_s < 0 else min(int(declared_s), GRACE_S_MAX)
 
-    async def stop(self, grace_s: int | None = None) -> None:
+    async def stop(self, grace_s: int | None = None, by: Callable[[], Awaitable[None]] | None = None) -> None:
         budget_s = STOP_BUDGET_S if grace_s is None else grace_s
         async with self._lock:
             self._doomed = True
@@ -103,6 +104,8 @@ class ContainerNode:
                 return
             if state is ProcessState.PAUSED:
                 await self._change("resumed", lambda container: container.unpause())
+            if by is not None:
+                await by()
             await self._change("stopped", lambda container: container.stop(timeout=budget_s))
             await self.drain_log()
 

@@ -51,8 +51,22 @@ def resolve(
     arguments = [*options, *(word for file in files or ["-"] for word in ("-f", file)), "config"]
     # The Go Compose writes YAML 1.2, in which PyYAML takes strings such as = for other types. The others use PyYAML.
     if b"Docker Compose version" in _version(command()):
-        return dict(json.loads(run([*arguments, "--format", "json"], document, environment)))
+        return readable(json.loads(run([*arguments, "--format", "json"], document, environment)))
     return dict(yaml.safe_load(run(arguments, document, environment)))
+
+
+def readable(project: Document) -> Document:
+    """Return Compose's JSON with those settings repaired that Compose itself would not read back."""
+    for service in (project.get("services") or {}).values():
+        for limits in (service.get("ulimits", {}), service.get("build", {}).get("ulimits", {})):
+            limits |= {name: {"soft": 0, "hard": 0} | one for name, one in limits.items() if isinstance(one, dict)}
+        for devices in service.get("blkio_config", {}).values():
+            if isinstance(devices, list):
+                devices[:] = [{key.lower(): value for key, value in device.items()} for device in devices]
+    for config in project.get("configs", {}).values():
+        if config.keys().isdisjoint(("file", "environment", "external")):
+            config.setdefault("content", "")
+    return project
 
 
 def run(
@@ -67,13 +81,13 @@ def run(
     return done.stdout
 
 
-async def up(project: str, document: Document, option: str, variables: Mapping[str, str]) -> None:
-    """Run `docker compose up` with the command-line flag `option`.
+async def apply(project: str, document: Document, arguments: Sequence[str], variables: Mapping[str, str]) -> None:
+    """Run a command such as `up` on the project.
 
     If cancelled, kill Compose before returning, so that it cannot create containers after the clean-up.
     """
     process = await asyncio.create_subprocess_exec(
-        *(*command(), "-p", project, "-f", "-", "up", "--no-build", "--no-recreate", option),
+        *(*command(), "-p", project, "-f", "-", *arguments),
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

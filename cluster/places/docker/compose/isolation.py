@@ -119,11 +119,13 @@ def endpoint(project: Document, name: str, port: int) -> Endpoint:
         "hostname": service.get("hostname", name),
         "domainname": service.get("domainname"),
         "dns": _NO_UPSTREAM_DNS,
-        **{key: service.get(key) for key in ("dns_search", "dns_opt", "mac_address")},
+        **{key: service.get(key) for key in ("dns_search", "dns_opt")},
         "extra_hosts": hosts if isinstance(hosts, dict) else [entry.replace("=", ":", 1) for entry in hosts],
         "sysctls": {key: value for key, value in service.get("sysctls", {}).items() if key.startswith("net.")},
     }
-    return Endpoint(port, _aliases(project, name), next(iter(_fixed_addresses(service).values()), None), options)
+    address = next(iter(_fixed_addresses(service).values()), None)
+    mac_addresses = (one.get("mac_address") for one in (*_section(service, "networks").values(), service))
+    return Endpoint(port, _aliases(project, name), address, options, next(filter(None, mac_addresses), None))
 
 
 def derive(

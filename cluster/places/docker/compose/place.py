@@ -7,6 +7,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from docker.models.containers import Container
@@ -77,6 +78,14 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._upgrades: upgrades.Upgrades | None = None
         #: The container with the new release, for each node that has yet to get it.
         self._successors: dict[str, ContainerNode] = {}
+        #: What Compose has created the containers from, and the service in it of each node that has been upgraded.
+        self._created: Document = {}
+        self._upgraded: dict[str, str] = {}
+        #: The nodes whose next start is Compose's to do: a new container's first, or one after a `pre_stop` hook.
+        self._left_to_compose: set[str] = set()
+        # Secrets and configs can come from the project's .env, which Compose reads again when it copies them.
+        has_directory = deployment.files and not deployment.is_recorded
+        self._options = ("--project-directory", str(Path(deployment.files[0]).parent)) if has_directory else ()
         self._subjects: list[Subject] = []
         self._healthy: set[str] = set()
         self._checks = HealthChecks()
@@ -210,8 +219,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             hooks = await containers.engine.call("a hook's output could not be read", self._hook_output, containers)
             accounts = await all_of(one.account() for one in created.values())
             raise PlaceError("\n".join([str(problem), *hooks, *accounts])) from None
+        self._created = derived | {"services": independent | successors}
         if successors:
-            await self._up(derived | {"services": independent | successors}, "--no-start")
+            await self._up(self._created, "--no-start")
             await self._adopt_successors(containers, copies)
 
     async def _start_services(self, derived: Document, created: Mapping[str, ContainerNode]) -> None:
@@ -240,6 +250,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     def upgrade_node(self, node: str) -> None:
         self._nodes[node] = self._successors.pop(node)
+        self._upgraded[node] = upgrades.successor(self._services[node])
+        self._left_to_compose.add(node)
 
     async def run_command(self, name: str, inside: str, about: str) -> tuple[int, str]:
         number = str(self.nodes.index(about) + 1)
@@ -252,9 +264,12 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         tails = (redact(log.decode(errors="replace")).splitlines()[-compose_cli.ERROR_LINES_MAX :] for log in logs)
         return [f"the hook printed: {line}" for tail in tails for line in tail]
 
-    async def _up(self, document: Document, option: str) -> None:
+    async def _up(self, document: Document, *arguments: str) -> None:
+        await self._compose(document, "up", "--no-build", "--no-recreate", *arguments)
+
+    async def _compose(self, document: Document, *arguments: str) -> None:
         marks = {**ownership_markers.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
-        await compose_cli.up(engine.compose_project(self.run), document, option, marks)
+        await compose_cli.apply(engine.compose_project(self.run), document, (*self._options, *arguments), marks)
 
     async def _adopt(self, containers: Containers, copies: Sequence[mounts.Copy]) -> dict[str, ContainerNode]:
         """Copy the mounted files into the containers that Compose has created, and start following their logs."""
@@ -289,7 +304,12 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def start_node(self, node: str) -> None:
         await self._names.set_dead(node, False)  # first, because a server may look up its own name
-        await super().start_node(node)
+        service, start = self._upgraded.get(node, self._services[node]), None
+        if node in self._left_to_compose and start_order.needs_compose(self._created["services"][service]):
+            start = partial(self._up, self._created, "--detach", "--no-deps", service)
+        await self._node(node).start(start)
+        self._left_to_compose.discard(node)
+        self._open_clock(node)
         self._started_s, self._directory = time.monotonic(), None
 
     async def kill_node(self, node: str) -> None:
@@ -300,7 +320,11 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def stop_node(self, node: str) -> None:
         target = self._node(node)
-        await target.stop(await target.grace_s())
+        service, grace_s, stop = self._upgraded.get(node, self._services[node]), await target.grace_s(), None
+        if self._created["services"][service].get("pre_stop"):
+            stop = partial(self._compose, self._created, "stop", "--timeout", str(grace_s), service)
+            self._left_to_compose.add(node)
+        await target.stop(grace_s, stop)
         await self._names.set_dead(node, True)
 
     async def directory(self) -> Directory:

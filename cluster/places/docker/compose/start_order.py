@@ -11,12 +11,17 @@ from cluster.places.docker.compose.compose_cli import Document
 _AT_START = ("pre_start", "post_start", "secrets", "configs")
 
 
+def needs_compose(service: Document) -> bool:
+    """Return whether Compose does more than the engine when it starts a container of the service."""
+    return any(map(service.get, _AT_START))
+
+
 def stages(project: Document) -> list[list[str]] | None:
     """Return the groups of services that start together, in order; None if Compose must start them."""
     services = project["services"]
     for service in services.values():
         conditions = {one.get("condition") for one in service.get("depends_on", {}).values()}
-        if conditions - {None, "service_started"} or any(map(service.get, _AT_START)):
+        if conditions - {None, "service_started"} or needs_compose(service):
             return None
     order = graphlib.TopologicalSorter({name: list(_needs(service)) for name, service in services.items()})
     try:

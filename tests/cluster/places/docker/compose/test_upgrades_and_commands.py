@@ -169,6 +169,39 @@ async def test_an_upgraded_node_runs_the_new_image_on_its_anonymous_volume(tmp_p
         old.remove()
 
 
+@pytest.mark.slow
+@pytest.mark.containers
+@pytest.mark.release
+async def test_an_upgraded_node_keeps_what_a_current_compose_gives_it(tmp_path, monkeypatch):
+    team.use_current_compose(monkeypatch)
+    image, shell = team.scratch_image("dash", "cat", "sleep"), shutil.which("dash")
+    draft = compose_engine().containers.create(image, network_mode="none")
+    old = draft.commit(changes=["ENV RELEASE=1"])
+    draft.remove()
+    service = {"image": image, "user": "0", "volumes": ["/data"], "expose": [6379], "command": ["-c", "sleep 600"]}
+    service |= {"configs": ["peers"], "secrets": ["key"], "ulimits": {"core": 0}, "stop_grace_period": "0s"}
+    service |= {hook: [{"command": [shell, "-c", f"echo {hook} >>/data/log"]}] for hook in ("post_start", "pre_stop")}
+    service["networks"] = {"default": {"mac_address": "02:00:00:00:00:07"}}
+    sources = {"configs": {"peers": {"content": "inline\n"}}, "secrets": {"key": {"environment": "ONLY_IN_DOTENV"}}}
+    (tmp_path / "compose.yaml").write_text(json.dumps({"services": {"lock": service}, **sources}))
+    (tmp_path / ".env").write_text("ONLY_IN_DOTENV=4f1d9c27b6\n")
+    show = "test -s /run/secrets/key && ulimit -Hc && cat /peers /data/log /sys/class/net/eth0/address"
+    commands = (("show", (shell, "-c", show)),)
+    deployment = Deployment((str(tmp_path / "compose.yaml"),), ("lock",), previous=old.id, commands=commands)
+    place = ComposePlace(Redis(), ("lock",), tmp_path, deployment)
+    place.equip({Capability.REPLACE_IMAGES})
+    try:
+        await place.start()
+        await place.stop_node("lock")
+        place.upgrade_node("lock")
+        await place.start_node("lock")
+        shown = await place.run_command("show", "lock", "lock")
+        assert shown == (0, "0 inline post_start pre_stop post_start 02:00:00:00:00:07")
+    finally:
+        await place.close()
+        old.remove()
+
+
 def test_a_stuck_majority_is_judged_once_a_partition_has_shown_how_long_a_failover_takes(project):
     plan, pace, planned = plan_of(), Pace(), Planned(operator_commands.INTERRUPTED, "leader")
     pace.saw(faults.KILLED, 5, Failover(True, 1, 5))

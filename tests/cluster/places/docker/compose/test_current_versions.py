@@ -1,0 +1,27 @@
+"""What only a current Compose or engine does differently."""
+
+import pytest
+
+from cluster.places.docker.compose import compose_cli, isolation
+from tests.fencepost.clusters import team
+
+MAC = "02:00:00:00:00:07"
+
+
+@pytest.mark.slow
+@pytest.mark.release
+def test_compose_reads_a_resolved_project_back(monkeypatch):
+    team.use_current_compose(monkeypatch)
+    limits = {"core": 0, "memlock": {"soft": 0, "hard": -1}, "nofile": 9}
+    disks = {"device_read_bps": [{"path": "/dev/x", "rate": "1mb"}], "weight_device": [{"path": "/dev/x", "weight": 9}]}
+    service = {"build": {"ulimits": {"core": 0}}, "ulimits": limits, "blkio_config": disks, "configs": ["empty"]}
+    resolved = compose_cli.resolve([], {"services": {"a": service}, "configs": {"empty": {"content": ""}}})
+    assert resolved["services"]["a"]["ulimits"] == limits | {"core": {"soft": 0, "hard": 0}}
+    assert compose_cli.resolve([], resolved) == resolved
+
+
+@pytest.mark.parametrize("service", [{"mac_address": MAC}, {"networks": {"back": {"mac_address": MAC}}}])
+@pytest.mark.parametrize(("api", "expected"), [("1.43", [MAC, None]), ("1.44", [None, MAC]), ("1.52", [None, MAC])])
+def test_a_mac_address_goes_where_the_engine_takes_it(service, api, expected):
+    settings = isolation.endpoint({"services": {"a": service}}, "a", 80).settings(api)
+    assert [one.get("mac_address") for one in settings] == expected
