@@ -2,7 +2,7 @@
 
 These events have the process "nemesis". A fault's events share the id in `value.fault`, and `value.action` goes from
 "inject" through "injected" (or "skipped") and "heal" to "healed". Events of any other shape are ignored, so that an
-unknown one does not stop a check.
+unknown one does not stop a check. A "skipped" with `refuted` withdraws an earlier "injected".
 
 Reports and progress displays read the nemesis events through this module too, so they show what the checker saw.
 """
@@ -268,7 +268,8 @@ class TimelineBuilder:
         if action == "injected":
             fault.injected, fault.skipped, fault.evidence = True, False, str(value.get("evidence") or "")
             fault.injected_at, fault.injected_ns = event.index, event.time
-        elif action == "skipped" and not fault.injected:
+        elif action == "skipped" and (not fault.injected or value.get("refuted") is True):
+            fault.injected, fault.injected_at, fault.injected_ns = False, None, None
             fault.skipped, fault.evidence, fault.end_ns = True, str(value.get("reason") or ""), event.time
             fault.inapplicable = value.get("inapplicable") is True
         elif action == "healed":
@@ -309,7 +310,8 @@ def _fault(events: list[Event]) -> Fault | None:
         return None
     end = by_action.get("healed")
     healing = by_action.get("heal") or end
-    injected = by_action.get("injected")
+    is_refuted = any((event.value or {}).get("refuted") is True for event in events)
+    injected = None if is_refuted else by_action.get("injected")
     value = {**start.value, **((injected.value or {}) if injected else {})}
     evidence = value.get("evidence") if injected else None
     return Fault(

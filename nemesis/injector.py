@@ -26,6 +26,10 @@ class Inapplicable(Skipped):
     """The system under test gave the fault nothing to act on, such as the request or the disk call that it awaited."""
 
 
+class RefutedError(Exception):
+    """Raised by `confirm`: what happened during the fault contradicts the evidence that `apply` gave."""
+
+
 @dataclass(frozen=True, slots=True)
 class Fault:
     """A planned fault whose targets have been chosen.

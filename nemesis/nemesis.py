@@ -39,6 +39,7 @@ from nemesis.injector import (
     FaultInjector,
     Inapplicable,
     NeedsLookahead,
+    RefutedError,
     Skipped,
     SupportsClientTimeout,
     SupportsLateEvidence,
@@ -492,6 +493,9 @@ class Nemesis:
         try:
             async with asyncio.timeout(CONFIRM_BUDGET_S):
                 return await self._injectors[fault.kind].confirm(fault)
+        except RefutedError as reason:
+            self._record_fault(fault, "skipped", reason=str(reason), refuted=True)
+            return "the fault was undone"
         except (PlaceError, TimeoutError) as problem:
             reason = str(problem) or f"no evidence within {CONFIRM_BUDGET_S:g} s"
             return f"the fault was undone, but its healing check failed: {reason}"

@@ -30,6 +30,8 @@ def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Fault
         value = event.value or {}
         if event.process == NEMESIS and isinstance(value.get("fault"), str) and isinstance(value.get("action"), str):
             faults.setdefault(value["fault"], {}).setdefault(value["action"], event)
+            if value.get("refuted") is True:
+                faults[value["fault"]].pop("injected", None)
     for actions in faults.values():
         first = actions.get("inject") or actions.get("injected")
         if first is None or ("skipped" in actions and "injected" not in actions and not attempts):

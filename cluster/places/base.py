@@ -240,6 +240,14 @@ class SupportsPromptCuts(Protocol):
 
 
 @runtime_checkable
+class SupportsTrafficEvidence(Protocol):
+    """A place on a network of the user's, where the service may have routes that no probe takes."""
+
+    async def detour(self, links: Collection[Link], lasted_s: float) -> str | None:
+        """Return how the service may have got round a cut in the last `lasted_s`, or None. Raises PlaceError."""
+
+
+@runtime_checkable
 class DetectsProxyBypass(Protocol):
     """A place whose nodes might bypass the proxies that cut links."""
 

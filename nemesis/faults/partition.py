@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 from collections.abc import Sequence
 
-from cluster.places.base import Link, Place
+from cluster.errors import PlaceError
+from cluster.places.base import Link, Place, SupportsTrafficEvidence
 from cluster.plurals import counted
 from cluster.systems.base import MAIN_PORT
 from nemesis import other_services, step_signals
@@ -13,7 +15,7 @@ from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_probes import Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, RefutedError, Skipped
 from nemesis.kinds import FLAPPING, PARTITION, PROMPT, RESUME
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
@@ -23,6 +25,8 @@ CUT_TIMEOUT_S = 0.3
 #: If a probe took SLOW_S or more before the cut, that timeout proves nothing. Wait SLOW_FACTOR times its duration
 #: instead.
 SLOW_S, SLOW_FACTOR = 0.2, 5
+#: Below the nemesis's limit for `confirm`, after which the cut would count without this evidence.
+TRAFFIC_BUDGET_S = 4.0
 
 
 class Partitions:
@@ -34,6 +38,8 @@ class Partitions:
         self._cuts = cuts
         self._probes = Probes(place, nodes, cuts)
         self._provable: dict[str, dict[Link, float]] = {}
+        #: When each verified cut began, on the event loop's clock.
+        self._cut_at_s: dict[str, float] = {}
 
     async def prepare(self, planned: PlannedFault) -> Fault:
         aim, port = await select_links(self._place, self._nodes, planned), _port(planned.spec)
@@ -51,6 +57,7 @@ class Partitions:
         provable = self._provable.pop(fault.id)
         links, port = links_of(fault.detail["cuts"]), _port(fault.explicit)
         await self._cuts.add(fault.id, links, port, prompt=fault.explicit.given().get(RESUME) == PROMPT)
+        cut_at_s = asyncio.get_running_loop().time()
         step_signals.applied()
         slowest_s = max(provable.values())
         timeout_s = CUT_TIMEOUT_S if slowest_s < SLOW_S else SLOW_FACTOR * slowest_s
@@ -59,6 +66,7 @@ class Partitions:
             raise Skipped(f"a probe still passed {listing(leaks)} after the cut")
         if port in (None, MAIN_PORT):
             await self._probes.require_no_bypass(links)
+        self._cut_at_s[fault.id] = cut_at_s
         return (
             f"probes passed {listing(provable)} before the cut, and now time out after {timeout_s * 1000:.0f} ms;"
             f" {counted(len(links), 'link')} cut"
@@ -69,7 +77,22 @@ class Partitions:
         await self._cuts.drop(fault.id)
 
     async def confirm(self, fault: Fault) -> str:
-        return await self._probes.confirm_healed(links_of(fault.detail["cuts"]), _port(fault.explicit))
+        links = links_of(fault.detail["cuts"])
+        if fault.id in self._cut_at_s:
+            await self._require_no_detour(links, self._cut_at_s.pop(fault.id))
+        return await self._probes.confirm_healed(links, _port(fault.explicit))
+
+    async def _require_no_detour(self, links: frozenset[Link], cut_at_s: float) -> None:
+        """Raise RefutedError unless the cut held. Only its end can show that, since nodes may be idle at its start."""
+        if not isinstance(self._place, SupportsTrafficEvidence):
+            return
+        try:
+            async with asyncio.timeout(TRAFFIC_BUDGET_S):
+                detour = await self._place.detour(links, asyncio.get_running_loop().time() - cut_at_s)
+        except (PlaceError, TimeoutError) as problem:
+            detour = str(problem) or "the hosts did not report the service's traffic in time"
+        if detour is not None:
+            raise RefutedError(detour)
 
 
 class FlappingPartitions(Partitions):

@@ -20,6 +20,7 @@ from nemesis.faults import (
     link_probes,
     link_shaping,
     membership,
+    partition,
 )
 from tests.patience import PATIENCE_S
 
@@ -50,6 +51,7 @@ def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
         (disks, "END_BUDGET_S", EVIDENCE_S),
         (link_shaping, "PASS_TIMEOUT_S", ANSWER_S),
         (link_shaping, "TRAFFIC_BUDGET_S", EVIDENCE_S),
+        (partition, "TRAFFIC_BUDGET_S", EVIDENCE_S),
         (membership.configuration, "__defaults__", (EVIDENCE_S,)),
         (membership, "LEADER_BUDGET_S", EVIDENCE_S),
         (membership, "CHANGE_BUDGET_S", EVIDENCE_S),

@@ -167,8 +167,9 @@ class Agents:
         both = LinkCounts(*map(sum, zip(*counts, strict=True)))
         if not self._lossy:
             return both
-        lost = await self._ask(link.target, {"do": "lost", "from": self._cuts.address(link.source)})
-        return both._replace(lost=lost)
+        sources = self._cuts.addresses(link.source)
+        lost = await all_of(self._ask(link.target, {"do": "lost", "from": address}) for address in sources)
+        return both._replace(lost=sum(lost))
 
     async def close(self) -> None:
         if self._renewal is not None:

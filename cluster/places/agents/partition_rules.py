@@ -26,6 +26,8 @@ class Cuts:
         self.other_services: frozenset[str] = frozenset()
         #: The cut links whose connections resume as soon as they are healed.
         self.prompt: frozenset[Link] = frozenset()
+        #: All addresses of the hosts that may have several.
+        self.assigned: dict[str, frozenset[str]] = {}
 
     def __bool__(self) -> bool:
         return bool(self._links or self._port_cuts or self._clients or self._losses)
@@ -40,6 +42,14 @@ class Cuts:
 
     def address(self, name: str) -> str:
         return self._ports[name][MAIN_PORT].host
+
+    def addresses(self, *names: str) -> frozenset[str]:
+        """Return the addresses that identify these hosts. One that several have, like Docker's bridge, does not."""
+        found = set(map(self.address, names))
+        for name in self.assigned.keys() & names:
+            taken = ({self.address(other), *self.assigned.get(other, ())} for other in self._ports if other != name)
+            found |= self.assigned[name].difference(*taken)
+        return frozenset(found)
 
     def set_links(self, links: Iterable[Link]) -> None:
         """Cut exactly these links, on all ports."""
@@ -85,19 +95,20 @@ class Cuts:
                 # Block the port at both ends, since either may have accepted the connection.
                 for node in link:
                     if port in self._ports[node]:
-                        where = self.address(link.source), self._ports[node][port].port
-                        (lost_at if both else mute_at).add(where)
+                        number = self._ports[node][port].port
+                        (lost_at if both else mute_at).update((one, number) for one in self.addresses(link.source))
         prompt = {end for link in self.prompt & self._links if name in link for end in link if end != name}
         return Blocked(
-            frozenset(map(self.address, lost)),
-            frozenset(map(self.address, silent - lost)),
+            self.addresses(*lost),
+            self.addresses(*silent - lost),
             self._clients.get(name, frozenset()),
             frozenset(lost_at),
             frozenset(mute_at),
             frozenset(
-                (self.address(link.source), math.ceil(share * WHOLE))
+                (address, math.ceil(share * WHOLE))
                 for link, share in self._losses.items()
                 if link.target == name
+                for address in self.addresses(link.source)
             ),
             self.backends if name in nodes and 2 * len(silent & nodes) >= len(nodes) else frozenset(),
             frozenset(map(self.address, prompt)),

@@ -11,6 +11,8 @@ It accepts these node requests in addition to the base agent's, and answers each
     {"do": "start", "argv": [...], "env": {...}}
     {"do": "kill"}, "stop", "confirm-ended", "pause", "resume", "state", "account"
     {"do": "ports"}    {"ok": the ports on which the service listens}
+    {"do": "addresses"}    {"ok": the host's IP addresses}
+    {"do": "flows", "within_s": ...}    {"ok": [those since the node's first start, the recent ones]}; see `traffic`
     {"do": "starve", "cpu": ... | null, "memory": ... | null}    {"do": "usage"}    {"ok": [cpu_ns, cpu, memory]}
     {"do": "turn", "clock": "lease" | "wall", "step_ns": ..., "rate": ...}    {"do": "right", "clock": ...}
     {"do": "offset"}    {"ok": [the true time, the wall clock's offset]}, in ns
@@ -50,6 +52,7 @@ from cluster.places.processes import data_folder, listeners
 from cluster.places.processes.control_files import CLOCK_NAME, DISK_NAME, ControlFiles
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
+from cluster.places.ssh import traffic
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.unit_process import UnitProcess
 from cluster.systems.base import Address, Launch
@@ -100,6 +103,8 @@ class HostAgent(Agent):
             for name in (CLOCK_NAME, DISK_NAME):
                 with contextlib.suppress(FileNotFoundError):
                     os.chown(self._home / name, user.pw_uid, user.pw_gid)
+        self._ports = {config.listen[1], *config.other_ports, *config.named_ports}
+        self._traffic: traffic.TrafficWatch | None = None
         self._held: dict[int, asyncio.Server] = {}
         self._heard_at = time.monotonic()
 
@@ -152,8 +157,16 @@ class HostAgent(Agent):
                 ways = await asyncio.gather(*(listeners.accepts(address, REACH_BUDGET_S) for address in others))
                 return [name for name, reached in zip(request["others"], ways, strict=True) if not reached]
             case "ports":
-                return sorted(await asyncio.to_thread(self._service_ports))
+                self._ports.update(await asyncio.to_thread(self._listening_ports))
+                return sorted(self._ports)
+            case "addresses":
+                return traffic.own_addresses()
+            case "flows":
+                if self._traffic is None:
+                    raise AgentError(f"a cut can't be verified: root on the host of {node} may not open packet sockets")
+                return [self._traffic.flows(), self._traffic.flows(request["within_s"])]
             case "start":
+                self._watch_traffic()
                 launch = Launch(request["argv"], request["env"])
                 await process.start(lambda: launch, self._environment)
             case "kill":
@@ -208,14 +221,20 @@ class HostAgent(Agent):
                 return await super()._do(request)
         return True
 
-    def _service_ports(self) -> set[int]:
-        """Return the declared ports, and the others on which the node's processes listen."""
+    def _watch_traffic(self) -> None:
+        """Start with the node, since the connections of "reach" would look like the service's."""
+        if self._filter is not None and self._traffic is None:
+            with contextlib.suppress(OSError):  # a partition reports it
+                self._traffic = traffic.TrafficWatch(self._ports, range(*self._config.probes))
+
+    def _listening_ports(self) -> set[int]:
+        """Return the ports on which the node's processes listen."""
         main, listening = self._config.listen[1], listeners.sockets(os.getpid())
         found = listeners.ports_of(self._process.members(), listening)
         if main in listening.values() and main not in found:  # `launch` had another program start the server
             owners = {one.pid for one in psutil.net_connections("tcp") if one.laddr[1:] == (main,) and not one.raddr}
             found |= listeners.ports_of((pid for pid in owners if pid and pid != 1), listening)  # systemd has sshd's
-        return {main, *self._config.other_ports, *self._config.named_ports, *found}
+        return found
 
     async def _hold(self) -> bool:
         host, main = self._config.listen

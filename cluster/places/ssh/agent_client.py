@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -11,7 +11,10 @@ from cluster.concurrency import all_of
 from cluster.errors import HostLostError
 from cluster.places.agents.agent_client import Agents, AgentUnreachableError
 from cluster.places.agents.packet_filter import Blocked
+from cluster.places.fault_values import Link
 from cluster.places.processes.data_folder import ENCODED_BYTES_MAX
+from cluster.places.ssh.detours import Traffic
+from cluster.places.ssh.traffic import Flow
 
 #: How long to retry while the connection is down. Shorter than the nemesis's timeout for a step.
 RETRY_BUDGET_S = 9.0
@@ -32,19 +35,33 @@ class HostAgents(Agents):
         self.lost: dict[str, str] = {}
         #: Every port on which a node has listened. A system need not declare them, and some open only in a leader.
         self._service_ports: set[int] = set()
+        #: This machine's addresses, as the hosts see them.
+        self.harness: Collection[str] = ()
 
     async def _apply(self) -> None:
         if self._cuts:
-            await all_of(map(self._learn_ports, self._agents))
+            await all_of(map(self._survey, self._agents))
         await super()._apply()
 
     async def _block(self, name: str, *, renew: bool = False) -> None:
         if renew and self._cuts:
-            await self._learn_ports(name)
+            await self._survey(name)
         await super()._block(name, renew=renew)
 
-    async def _learn_ports(self, name: str) -> None:
-        self._service_ports.update(await self.ask(name, "ports"))
+    async def _survey(self, name: str) -> None:
+        """Learn a node's ports and its host's addresses. A floating address may have moved since the last time."""
+        ports, addresses = await all_of(self.ask(name, what) for what in ("ports", "addresses"))
+        self._service_ports.update(ports)
+        self._cuts.assigned[name] = frozenset(addresses).difference(self.harness)
+
+    async def detour(self, links: Collection[Link], lasted_s: float) -> str | None:
+        ends = sorted({end for link in links for end in link})
+        answers = await all_of(self.ask(name, "flows", within_s=lasted_s) for name in ends)
+        in_run, in_cut = {}, {}
+        for name, (every, recent) in zip(ends, answers, strict=True):
+            in_run[name], in_cut[name] = list(map(Flow._make, every)), list(map(Flow._make, recent))
+        owners = {address: name for name in self._agents for address in self._cuts.addresses(name)}
+        return Traffic(in_run, in_cut, owners, self.harness, self._service_ports).detour(links)
 
     def _blocked_at(self, name: str) -> Blocked:
         blocked = super()._blocked_at(name)

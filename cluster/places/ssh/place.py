@@ -39,6 +39,7 @@ from cluster.places.base import (
     ClockSetting,
     DiskReport,
     Limits,
+    Link,
     ProcessState,
     Usage,
     mounts_disks,
@@ -201,6 +202,7 @@ class SshPlace(LinkDelegation):
     async def _lay_out(self) -> None:
         made = await all_of(self._call(self._connect, node, host) for node, host in self._hosts.items())
         self._nodes = {node.name: node for node in made}
+        self._agents.harness = {node.look.harness for node in made if not node.remote.host.is_proxied}
         await self._call(self._check)
         if self._equipment & FOR_ROOT:
             self._probes = probe_ports(node.look.ports for node in made)
@@ -233,13 +235,12 @@ class SshPlace(LinkDelegation):
     def _check(self) -> None:
         """Raise PlaceError if a host does not meet the run's requirements."""
         problems = []
-        ours = {node.look.harness for node in self._nodes.values() if not node.remote.host.is_proxied}
         for name, node in self._nodes.items():
             look = replace(node.look, free=True) if self._service.systemd_unit else node.look  # it is stopped later
             problems += preflight.unmet_requirements(node.remote.host, look, root=bool(self._equipment & FOR_ROOT))
             if self._service.needs_root and look.rights:
                 problems.append(f"{node.remote.host}: `systemd_unit` and `run_as` need root: {look.rights}")
-            if Capability.CUT_LINKS in self._equipment and self._hosts[name].node_address in ours:
+            if Capability.CUT_LINKS in self._equipment and self._hosts[name].node_address in self._agents.harness:
                 problems.append(
                     f"{node.remote.host} is this machine: partitions would also cut off Fencepost; use another host"
                 )
@@ -405,6 +406,9 @@ class SshPlace(LinkDelegation):
     @property
     def links(self) -> HostAgents:
         return self._agents
+
+    async def detour(self, links: Collection[Link], lasted_s: float) -> str | None:
+        return await self._agents.detour(links, lasted_s)
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         if not self._direct or Capability.CUT_CLIENTS not in self._equipment:

@@ -108,6 +108,8 @@ class Narrator:
         if value.get("action") not in ("injected", "skipped"):
             return
         name = self._uninjected.pop(value["fault"], None)
+        if value.get("refuted"):
+            name = self.names.get(value["fault"])
         reason = value.get("reason")
         if name and reason and not reason.endswith(ALREADY_LEADS) and not self._faults_optional:
             self.miss(f"{_the_fault(name)} ({event.f}) took no effect: {reason}")
