@@ -131,6 +131,8 @@ CLIENT_PAUSE = "client-pause"
 CLIENT_KILL = "client-kill"
 CLIENT_CLOCK = "client-clock"
 CLIENT_DISCONNECT = "client-disconnect"
+#: An option of that fault, and its values.
+CONNECT, FAILS, ACCEPTED = "connect", "fails", "accepted"
 DROP_REQUEST = "drop-request"
 DROP_REPLY = "drop-reply"
 ERROR_REPLY = "error-reply"
@@ -352,7 +354,12 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             {
                 "mode": Parameter(
                     Form.CHOICE, "silent", choices=("silent", "reset"), about="whether its connections hang or fail"
-                )
+                ),
+                CONNECT: Parameter(
+                    Form.CHOICE, FAILS, choices=(FAILS, ACCEPTED),
+                    about="with `accepted`, a new connection is established before it hangs or fails, as at a load "
+                    "balancer without servers; the replays of releases up to 0.5 imply that",
+                ),
             },
             about="The client cannot reach any node.",
             random=Draw(only_named=True), move=None,

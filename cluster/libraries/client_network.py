@@ -26,7 +26,7 @@ from pathlib import Path
 
 from cluster.libraries.runtime import private_network
 from cluster.places.base import Directory
-from cluster.places.proxies.streams import Gate, ProxyListener
+from cluster.places.proxies.streams import Closable, Gate, ProxyListener
 from cluster.systems.base import Address
 
 TRIAL_BUDGET_S = 60.0
@@ -94,8 +94,9 @@ class ClientNetwork:
         self._hosts = hosts
         self._name = f"\0fencepost-{uuid.uuid4().hex}"
         gate = Gate(random.Random(0))  # never shaped, so nothing is drawn
-        self._relays = {real: proxies.get(to) or ProxyListener(to, gate, gate) for real, to in self._routes.items()}
-        self._servers: dict[Address, asyncio.Server] = {}
+        self._own = {to: ProxyListener(to, gate, gate) for to in self._routes.values() if to not in proxies}
+        self._relays = {real: proxies.get(to) or self._own[to] for real, to in self._routes.items()}
+        self._servers: dict[Address, Closable] = {}
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._socket.setblocking(False)
         self._socket.bind(self._name)
@@ -122,7 +123,7 @@ class ClientNetwork:
         self._socket.close()
         for server in self._servers.values():
             server.close()
-        for relay in self._relays.values():
+        for relay in self._own.values():
             relay.close()
 
 

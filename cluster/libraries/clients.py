@@ -44,6 +44,7 @@ from cluster.places import ownership_markers
 from cluster.places.base import Directory, HostsClients, Place, Process, SupportsClientAdoption
 from cluster.places.networks.async_process import start_process
 from cluster.places.processes.reaper import Reaper
+from cluster.places.proxies.client_listener import SupportsClientListeners
 from cluster.places.proxies.streams import ProxyListener
 from cluster.proxy_bypass import bypassing
 from cluster.reaping import MARK_VARIABLE
@@ -186,9 +187,10 @@ class LibraryClients:
         if directory is not None:
             routes = {name: server.routes for name, server in self._servers.items()}
             hosts = self._folder / "clients" / "hosts"
+            of_place = place.client_listeners() if isinstance(place, SupportsClientListeners) else {}
             self._directory, self._networks = (
                 directory,
-                await client_network.open_networks(directory, routes, outside, hosts, self.proxies),
+                await client_network.open_networks(directory, routes, outside, hosts, {**self.proxies, **of_place}),
             )
             for name, server in self._servers.items():
                 self._servers[name] = replace(server, nodes={node: directory.nodes[node] for node in server.nodes})

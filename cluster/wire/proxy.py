@@ -16,6 +16,7 @@ from functools import partial
 
 from cluster.errors import PlaceError
 from cluster.places.base import Shaping
+from cluster.places.proxies.client_listener import ClientListener
 from cluster.places.proxies.shaping import PLAIN
 from cluster.places.proxies.streams import Connection, Gate, ProxyListener
 from cluster.systems.base import Address
@@ -106,7 +107,7 @@ class WireProxy:
         if one_way_ms := math.ceil(latency_ms / 2):
             self._gate.shape(Shaping(delay_ms=(one_way_ms, one_way_ms)))
         self._listeners = {
-            node: ProxyListener(address, self._gate, self._gate, observe=partial(self._observer, node))
+            node: ClientListener(address, self._gate, self._gate, observe=partial(self._observer, node))
             for node, address in nodes.items()
         }
         #: Whether the client has ever connected through this proxy.
@@ -126,10 +127,13 @@ class WireProxy:
     def listeners(self) -> dict[Address, ProxyListener]:
         return {address: self._listeners[node] for node, address in self.addresses.items()}
 
-    def disconnect(self, *, silent: bool, reset: bool) -> None:
-        """Stop forwarding (`silent`), or reset existing and new connections (`reset`). With neither, forward again."""
+    def disconnect(self, *, silent: bool, reset: bool, accepts: bool = False) -> None:
+        """Stop forwarding (`silent`), or reset the connections (`reset`). With neither, forward again.
+
+        A new connection hangs or is refused. With `accepts`, it is established first.
+        """
         for listener in self._listeners.values():
-            listener.refuse(reset)
+            listener.refuse(reset, always_accepts=accepts)
         self._gate.set(silent)
 
     def end_latency(self) -> None:

@@ -31,6 +31,7 @@ from fencepost.scenario import (
     lock_test,
     replay_code_lookup,
     reproduces,
+    stored_disconnects,
     story,
     unmasked_names,
 )
@@ -390,7 +391,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         time_limit_ns=time_limit_ns,
         **assumptions,
         workload=replace(workload, asks=defaults.asks, handover=defaults.handover),
-        nemesis=nemesis,
+        nemesis=tuple(stored_disconnects.as_meant(spec, path.name, fields) for spec in nemesis),
         recovery=fields.get("recovery", one_of((RECOVER_ALL, RECOVER_QUORUM)), RECOVER_ALL),
         checks=fields.get("checks", _claims, _default_claims(workload, defaults.checks)),
         coverage=fields.get("coverage", _coverage, {}),

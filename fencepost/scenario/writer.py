@@ -21,7 +21,15 @@ from cluster.quantities import (
 )
 from cluster.registry import UnknownNameError
 from cluster.trigger_spec import Trigger
-from fencepost.scenario import adapters, container_fields, container_replay, keepers, lock_test, relay
+from fencepost.scenario import (
+    adapters,
+    container_fields,
+    container_replay,
+    keepers,
+    lock_test,
+    relay,
+    stored_disconnects,
+)
 from fencepost.scenario.container_fields import non_empty
 from fencepost.scenario.model import (
     OVERTAKING_NS,
@@ -254,7 +262,7 @@ def _fault(spec: FaultSpec) -> dict[str, Any]:
         if ns is not None:
             plain[name] = format_duration(ns)
     forms = {name: parameter.form for name, parameter in parameters(spec.fault).items()}
-    plain |= {name: _option(forms[name], value) for name, value in spec.options}
+    plain |= {name: _option(forms[name], value) for name, value in stored_disconnects.as_written(spec).options}
     if spec.when is not None:
         plain["when"] = _trigger(spec.when)
     return plain | non_empty(id=spec.id, step=spec.step, after=list(spec.after), until=list(spec.until))

@@ -12,7 +12,17 @@ from cluster.wire.proxy import HeldMessage, WireProxy
 from cluster.wire.trap import Held, Trap
 from nemesis.faults.clients import ClientControl, ClientFaults, client_number
 from nemesis.injector import Fault, Inapplicable, Skipped
-from nemesis.kinds import CLIENT_DISCONNECT, CLIENT_PAUSE, DROP_REPLY, DROPS, ERROR_REPLY, GATEWAY, HOLD_REPLY
+from nemesis.kinds import (
+    ACCEPTED,
+    CLIENT_DISCONNECT,
+    CLIENT_PAUSE,
+    CONNECT,
+    DROP_REPLY,
+    DROPS,
+    ERROR_REPLY,
+    GATEWAY,
+    HOLD_REPLY,
+)
 from nemesis.schedule import PlannedFault
 from nemesis.step_signals import Signals
 
@@ -133,13 +143,14 @@ class ClientDisconnects(_ProxyFaults):
             raise Skipped(f"{', '.join(fault.targets)} never connected to the server address that Fencepost provided")
         if PEERS in self._noting_peers(fault).detail:
             raise Skipped(f"the clients connect to one another, and no proxy can cut that; use {CLIENT_PAUSE}")
-        return replace(fault, detail={"mode": planned.spec.given()["mode"]})
+        return replace(fault, detail=dict(planned.spec.given()))
 
     async def apply(self, fault: Fault) -> str:
         self._active[fault.id] = fault
         self._update(fault.targets)
         action = "resets" if fault.detail["mode"] == "reset" else "black-holes"
-        return f"the proxy {action} the connections of {', '.join(fault.targets)}"
+        new = "but still accepts new ones" if fault.detail[CONNECT] == ACCEPTED else "and accepts no new ones"
+        return f"the proxy {action} the connections of {', '.join(fault.targets)}, {new}"
 
     async def undo(self, fault: Fault) -> None:
         self._active.pop(fault.id, None)
@@ -147,8 +158,10 @@ class ClientDisconnects(_ProxyFaults):
 
     def _update(self, clients: tuple[str, ...]) -> None:
         for client in clients:
-            modes = {fault.detail["mode"] for fault in self._active.values() if client in fault.targets}
-            self._proxies[client].disconnect(silent="silent" in modes, reset="reset" in modes)
+            details = [fault.detail for fault in self._active.values() if client in fault.targets]
+            modes = {detail["mode"] for detail in details}
+            accepts = all(detail[CONNECT] == ACCEPTED for detail in details)
+            self._proxies[client].disconnect(silent="silent" in modes, reset="reset" in modes, accepts=accepts)
 
     async def confirm(self, fault: Fault) -> str:
         return f"the proxy forwards the connections of {', '.join(fault.targets)} again"

@@ -19,6 +19,7 @@ from cluster.places.base import Link, LinkCounts, PortCut, Shaping, SupportsProm
 from cluster.places.link_interface import Links
 from cluster.places.networks.proxied import ProxyLinks, connections
 from cluster.places.proxies.port_links import PortLinks
+from cluster.places.proxies.streams import ProxyListener
 from cluster.systems.base import MAIN_PORT, Address
 
 
@@ -45,6 +46,9 @@ class ClientLinks:
             raise PlaceError(f"the proxies for {client} could not listen: {problem}") from problem
         self._clients.add(client)
         return self._proxies.peers(client)
+
+    def listeners(self) -> Mapping[Address, ProxyListener]:
+        return self._proxies.main.listeners()
 
     def _owner(self, link: Link) -> Links:
         return self._between_nodes if self._clients.isdisjoint(link) else self._of_clients

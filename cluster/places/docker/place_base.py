@@ -49,6 +49,7 @@ from cluster.places.link_interface import LinkDelegation, Links
 from cluster.places.networks.async_process import start_process
 from cluster.places.processes import vdso_clock
 from cluster.places.processes.reaper import Reaper
+from cluster.places.proxies.streams import ProxyListener
 from cluster.systems.base import MAIN_PORT, Address, System, redirects_clients
 
 SETTLE_BUDGET_S = 20.0
@@ -184,6 +185,9 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         if self._client_links is None:
             return {node: self.client_address(node) for node in self.nodes}
         return await self._client_links.add_client(client)
+
+    def client_listeners(self) -> Mapping[Address, ProxyListener]:
+        return {} if self._client_links is None else self._client_links.listeners()
 
     async def start_client(self, client: str, *argv: str, **options: Any) -> Process:
         process = await start_process(*argv, **options)

@@ -17,6 +17,7 @@ from functools import partial
 
 from cluster.address import Address
 from cluster.places.fault_values import Link, LinkCounts, Shaping
+from cluster.places.proxies.client_listener import ClientListener
 from cluster.places.proxies.shaping import PLAIN
 from cluster.places.proxies.streams import REDIALS, Gate, ProxyListener
 
@@ -40,7 +41,7 @@ class Links:
         pairs = [Link(source, target) for source in targets for target in targets if source != target]
         self._gates = {link: Gate(_draws(link), framed) for link in pairs}
         self._client_proxies = {
-            node: ProxyListener(target, Gate(_draws(node)), Gate(_draws(node)))
+            node: ClientListener(target, Gate(_draws(node)), Gate(_draws(node)))
             for node, target in targets.items()
             if doors
         }
@@ -76,8 +77,11 @@ class Links:
             if (there := Link(name, node)) in self._addresses:
                 continue
             self._gates[there], self._gates[there.reverse] = Gate(_draws(there)), Gate(_draws(there.reverse))
-            self._listeners[there] = ProxyListener(target, self._gates[there], self._gates[there.reverse])
+            self._listeners[there] = ClientListener(target, self._gates[there], self._gates[there.reverse])
             self._addresses[there] = await self._listeners[there].open()
+
+    def listeners(self) -> dict[Address, ProxyListener]:
+        return {address: self._listeners[link] for link, address in self._addresses.items()}
 
     def client_proxy(self, node: str) -> Address | None:
         """Return the address of the node's client proxy, or None if it has none."""

@@ -14,7 +14,7 @@ Rules.
 3. An EOF or a reset travels like data: it is forwarded only while the link in its direction is not cut. A half-closed
    connection stays open in the other direction.
 4. A connection opened while link i->j is cut is accepted by the kernel, but j sees it only when the link heals. If i
-   has disconnected by then, j never sees it, as after a dropped SYN.
+   has disconnected by then, j never sees it, as after a dropped SYN. For clients, see `client_listener`.
 5. If j is not listening, the connection is reset. That is how "connection refused" appears through a proxy. Between
    nodes, the proxy first redials for a moment, since i never sees a refusal: a ZooKeeper follower retries a refused
    connection to its new leader, but gives up the election after a reset.
@@ -84,6 +84,10 @@ class Observer(Protocol):
         """Return how many of the chunk's bytes to forward now: all of them, or those before a message to hold back."""
 
 
+class Closable(Protocol):
+    def close(self) -> None: ...
+
+
 @dataclass(slots=True, eq=False)
 class Gate:
     """The fault state of one direction of a link: whether it is cut, how it is shaped, and the sockets affected.
@@ -100,6 +104,8 @@ class Gate:
     tally: LinkCounters = field(default_factory=LinkCounters)
     readers: set[_End] = field(default_factory=set)
     waiting: dict[Connection, None] = field(default_factory=dict)
+    #: Called whenever `cut` has changed.
+    on_change: list[Callable[[], None]] = field(default_factory=list)
 
     def held_bytes(self) -> int:
         """Return the bytes that are waiting in this direction of the link, excluding the sender's own buffer."""
@@ -118,6 +124,8 @@ class Gate:
         if cut == self.cut:
             return
         self.cut = cut
+        for notify in self.on_change:
+            notify()
         for end in tuple(self.readers):
             end.gate_changed()
         if not cut:
@@ -466,7 +474,7 @@ class ProxyListener:
         self.there = there
         self.back = back
         self.connections: set[Connection] = set()
-        self._server: asyncio.Server | None = None
+        self._server: Closable | None = None
 
     async def open(self, listener: socket.socket | None = None) -> Address:
         """Listen on the bound socket `listener`, or else on a free loopback port, and return the address."""
@@ -476,7 +484,7 @@ class ProxyListener:
         self._server = await self.serve(listener)
         return Address(*listener.getsockname()[:2])
 
-    async def serve(self, listener: socket.socket) -> asyncio.Server:
+    async def serve(self, listener: socket.socket) -> Closable:
         """Accept connections on a bound socket, until the caller closes the returned server."""
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)  # accepted sockets inherit it
         return await asyncio.get_running_loop().create_server(lambda: Connection(self).front, sock=listener)

@@ -160,7 +160,7 @@ class Director:
 
     def _served_by(self, step: Step) -> str | None:
         is_wanted = step.node is not None or step.id in self._observed
-        return self._means.seats.served_by(step.client) if is_wanted else None
+        return self._means.seats.served_by(step.client, inspect=is_wanted)
 
     async def _recovered(self, round_s: float) -> bool:
         """Return whether all nodes serve again in time. If not, record that wait for the checker to judge."""

@@ -62,11 +62,16 @@ class Seats:
             except PlaceError:  # an adapter that connects when it is created
                 await asyncio.sleep(RETRY_S)
 
-    def served_by(self, client: int) -> str | None:
-        """Return the node that got a library's latest request, or else its only connection; None if unknown."""
+    def served_by(self, client: int, *, inspect: bool = True) -> str | None:
+        """Return the node that got a library's latest request; None if unknown.
+
+        With `inspect`, fall back on its only connection, which takes time to look up.
+        """
         name = client_name(client)
         asked = self._service.wiretap.log.latest_nodes.get(name)
-        return asked if asked in self._service.place.nodes else self._connected_node(name)
+        if asked in self._service.place.nodes:
+            return asked
+        return self._connected_node(name) if inspect else None
 
     def _connected_node(self, name: str) -> str | None:
         nodes = [] if self._processes is None else self._processes.connected_nodes(name)

@@ -1,4 +1,6 @@
 import asyncio
+import errno
+import socket
 from types import SimpleNamespace
 from unittest import mock
 
@@ -121,3 +123,20 @@ async def test_no_part_of_a_rejected_http_request_reaches_the_server(wire):
     with pytest.raises(ConnectionResetError):
         await wire.requests.read(1)
     assert [(one.kind, one.label) for one in log.read(wire.file)][-1] == ("reply", "500")
+
+
+@pytest.mark.parametrize(
+    ("mode", "accepts", "outcome"),
+    [("reset", False, errno.ECONNREFUSED), ("silent", False, errno.EAGAIN), ("reset", True, 0), ("silent", True, 0)],
+)
+async def test_a_disconnected_client_cannot_connect_until_it_is_healed(wire, mode, accepts, outcome):
+    def connect(timeout_s=PATIENCE_S):
+        with socket.socket() as client:
+            client.settimeout(timeout_s)
+            return client.connect_ex(("127.0.0.1", wire.proxy.addresses["n1"].port))
+
+    for _ in range(2):
+        wire.proxy.disconnect(silent=mode == "silent", reset=mode == "reset", accepts=accepts)
+        assert connect(0.02 if outcome == errno.EAGAIN else PATIENCE_S) == outcome
+        wire.proxy.disconnect(silent=False, reset=False)
+        assert connect() == 0
