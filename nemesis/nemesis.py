@@ -493,8 +493,8 @@ class Nemesis:
         try:
             async with asyncio.timeout(CONFIRM_BUDGET_S):
                 return await self._injectors[fault.kind].confirm(fault)
-        except RefutedError as reason:
-            self._record_fault(fault, "skipped", reason=str(reason), refuted=True)
+        except RefutedError as problem:
+            self._record_fault(fault, "skipped", reason=str(problem), refuted=True)
             return "the fault was undone"
         except (PlaceError, TimeoutError) as problem:
             reason = str(problem) or f"no evidence within {CONFIRM_BUDGET_S:g} s"

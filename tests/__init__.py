@@ -5,6 +5,7 @@ compatibility      what earlier releases stored, and what was written against th
 emulated           fault mechanisms in an emulated arm64 machine with cgroup v2
 fuzz               random input for whatever reads bytes from outside; `corpus` has what was found
 mutants            `make mutants`: which conditions of the deciding code no test holds
+newest             the newest Python, Compose and Linux that can be installed
 release            `make release`: its parts, its samples, and how it resumes
 test_decisions     every recording keeps its decisions and its released IDs, and its entries are true
 test_layout        this map, and the rule on imports below

@@ -187,10 +187,12 @@ class LibraryClients:
         if directory is not None:
             routes = {name: server.routes for name, server in self._servers.items()}
             hosts = self._folder / "clients" / "hosts"
-            of_place = place.client_listeners() if isinstance(place, SupportsClientListeners) else {}
+            proxies = dict(self.proxies)
+            if isinstance(place, SupportsClientListeners):
+                proxies.update(place.client_listeners())
             self._directory, self._networks = (
                 directory,
-                await client_network.open_networks(directory, routes, outside, hosts, {**self.proxies, **of_place}),
+                await client_network.open_networks(directory, routes, outside, hosts, proxies),
             )
             for name, server in self._servers.items():
                 self._servers[name] = replace(server, nodes={node: directory.nodes[node] for node in server.nodes})

@@ -6,9 +6,9 @@ option `connect`, so a file of its own that lacks the option is that old.
 
 from __future__ import annotations
 
-from collections.abc import Container
 from dataclasses import replace
 
+from fencepost.scenario.syntax.yaml_document import Fields
 from nemesis.kinds import ACCEPTED, CLIENT_DISCONNECT, CONNECT, FAILS
 from nemesis.spec import FaultSpec
 
@@ -22,7 +22,7 @@ def as_written(spec: FaultSpec) -> FaultSpec:
     return replace(spec, options=((CONNECT, FAILS), *spec.options))
 
 
-def as_meant(spec: FaultSpec, file_name: str, file_fields: Container[str]) -> FaultSpec:
+def as_meant(spec: FaultSpec, file_name: str, file_fields: Fields) -> FaultSpec:
     """Return a fault that was read from a file with these top-level fields. This undoes `as_written`."""
     if spec.fault != CLIENT_DISCONNECT:
         return spec

@@ -35,6 +35,7 @@ PLACES = Part("places", workers=3)
 LOCKS = Part("locks")  # the table runs its cells in parallel by itself
 TUTORIALS = Part("tutorials", workers=2)
 COMMANDS = Part("commands")
+NEWEST = Part("newest")
 OTHERS = Part("others", workers=3, one_in=50)
 
 #: The parts of a stage run in parallel. The tests of servers and places wait patiently, so they can share both cores
@@ -46,6 +47,7 @@ STAGES = (
     (PLACES, MATRICES),
     (LOCKS,),
     (TUTORIALS, COMMANDS),
+    (NEWEST,),
     (OTHERS,),
 )
 PARTS = {part.name: part for stage in STAGES for part in stage}
@@ -75,6 +77,7 @@ AREAS = {
     SERVERS: ("tests/cluster/systems/",),
     PLACES: ("tests/cluster/places/", "tests/fencepost/places/", "tests/nemesis/"),
     LOCKS: ("tests/fencepost/gates/",),
+    NEWEST: ("tests/newest/",),
     TUTORIALS: ("tests/docs/",),
 }
 

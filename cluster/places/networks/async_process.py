@@ -33,6 +33,9 @@ class HostProcess:
                     return None
         return self._process.poll()
 
+    def kill(self) -> None:
+        self._process.kill()
+
     async def wait(self) -> int:
         loop = asyncio.get_running_loop()
         while (code := self.returncode) is None:

@@ -22,7 +22,6 @@ from cluster.address import Address
 from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset, ClockSetting, Limits, Process, ProcessState, Usage
-from cluster.places.networks.async_process import start_process
 from cluster.places.processes import listeners
 from cluster.places.processes.cpu_quota import CpuQuota, cpu_time_ns
 from cluster.places.processes.faketime import FaketimeClock
@@ -60,7 +59,7 @@ class NodeProcess:
         *,
         wall: FaketimeClock | None = None,
         serves: Address | None = None,
-        start: Callable[..., Awaitable[Process]] = start_process,
+        start: Callable[..., Awaitable[Process]] = asyncio.create_subprocess_exec,
         **options: Any,
     ) -> None:
         self.log = log

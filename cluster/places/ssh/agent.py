@@ -48,6 +48,7 @@ from cluster.places.agents.packet_filter import filters
 from cluster.places.base import LOOPBACK, Clock, ClockSetting, Limits
 from cluster.places.fuse_mount import Mount
 from cluster.places.host_maintenance_script import RUN_VARIABLE, give_back
+from cluster.places.networks.async_process import start_process
 from cluster.places.processes import data_folder, listeners
 from cluster.places.processes.control_files import CLOCK_NAME, DISK_NAME, ControlFiles
 from cluster.places.processes.node_log import NodeLog
@@ -87,7 +88,7 @@ class HostAgent(Agent):
         if config.unit:
             self._process: NodeProcess = UnitProcess(config.node, log, config.unit, serves)
         else:
-            self._process = NodeProcess(config.node, log, serves=serves, **options)
+            self._process = NodeProcess(config.node, log, serves=serves, start=start_process, **options)
         self._mount = Mount(self._home / "data", self._home / DISK_NAME, **options) if config.mounts else None
         self._data = self._home / (fuse_mount.BACKING_DIRECTORY if config.mounts else "data")
         self._environment = {
