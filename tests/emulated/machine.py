@@ -114,7 +114,7 @@ def _initramfs(root: Path, folder: Path) -> Path:
     return archive
 
 
-def run(command: Sequence[str], folder: Path, kernel: Path | None = None) -> str:
+def run(command: Sequence[str], folder: Path, kernel: Path | None = None, *, docker: bool = True) -> str:
     """Boot, run the command in a copy of the checkout, and return the console's output, which `folder` also gets."""
     base, root, disk, console = debian(), folder / "root", folder / "disk", folder / "console.log"
     call("cp", "--archive", *["--link"] * (base.stat().st_dev == folder.stat().st_dev), base, root)
@@ -127,7 +127,8 @@ def run(command: Sequence[str], folder: Path, kernel: Path | None = None) -> str
     call(sys.executable, "-m", "compileall", "-q", CHECKOUT / "cluster", CHECKOUT / "nemesis")
     for package in ("checker", "cluster", "nemesis", "tests"):
         shutil.copytree(CHECKOUT / package, root / "opt" / package)
-    shutil.copy(CHECKOUT / ".devcontainer/entrypoint.sh", root)
+    entrypoint = (CHECKOUT / ".devcontainer/entrypoint.sh").read_text() if docker else 'exec "$@"'
+    (root / "entrypoint.sh").write_text(entrypoint)
     (root / "command").write_text(shlex.join(command))
     (root / "image").mkdir()
     call("cp", "--archive", "--link", "bin", "etc", "lib", "opt", "sbin", "usr", "image", cwd=root)
@@ -145,12 +146,3 @@ def run(command: Sequence[str], folder: Path, kernel: Path | None = None) -> str
     finally:
         disk.unlink()
     return console.read_text(errors="replace")
-
-
-def check_mechanisms(selection: str, folder: Path, kernel: Path | None = None) -> None:
-    """Assert that the tests of `mechanisms.py` pass which `selection` names, as `-k` does."""
-    options = ["--noconftest", "--tb=short", "--color=no", "-vrP", "-k", selection]
-    options += ["-p", "tests.emulated.early_failures", "-o", "asyncio_default_fixture_loop_scope=module"]
-    console = run(["python3", "-m", "pytest", *options, "tests/emulated/mechanisms.py"], folder, kernel)
-    print(console)
-    assert "the command exited with 0" in console

@@ -19,13 +19,12 @@ import pytest_asyncio
 
 from cluster.faulty.control import DiskMode
 from cluster.faulty.power import Keeps
-from cluster.places import fuse_mount, host_maintenance_script, leftovers
+from cluster.places import fuse_mount, leftovers
 from cluster.places.base import Capability, Clock, ClockSetting, Limits, Link, ProcessState
 from cluster.places.docker import clock as docker_clock
 from cluster.places.docker import engine, image_build
 from cluster.places.docker.place import DockerPlace
 from cluster.places.local import LocalPlace
-from cluster.places.processes import vdso_clock
 from cluster.places.processes.vdso_clock import VdsoClock
 from cluster.readiness import await_ready
 from cluster.systems.base import Launch
@@ -125,34 +124,11 @@ async def test_a_clock_jumps(place):
 
 async def test_a_clock_drifts_also_through_the_helper_of_ordinary_docker_users(place, monkeypatch):
     monkeypatch.setattr(docker_clock, "patchable", lambda *_: False)
-    await place.kill_node("n2")  # its clock is open already, without a helper
-    await place.start_node("n2")
-    await serving(place)
     for rate in (3.0, 0.5):
         await place.skew_clock("n2", Clock.WALL, ClockSetting(rate=rate))
         assert float(await answer(place, "rate", "n2")) == pytest.approx(rate, rel=0.1)
     await place.reset_clock("n2", Clock.WALL)
     assert float(await answer(place, "rate", "n2")) == pytest.approx(1, rel=0.1)
-
-
-async def test_the_clock_of_a_paused_node_is_reset(place):
-    await place.skew_clock("n1", Clock.WALL, ClockSetting(HOUR_S * 10**9))
-    await place.pause_node("n1")
-    await place.reset_clock("n1", Clock.WALL)
-    assert await place.state("n1") is ProcessState.PAUSED
-    await place.resume_node("n1")
-    assert await hours_ahead(place) == {0}
-
-
-async def test_the_checks_of_this_machine_and_of_a_host_allow_clock_faults():
-    print("Linux", os.uname().release)
-    assert vdso_clock.refusal() is None
-    assert host_maintenance_script.memory(sudo=False) == ""
-
-
-async def test_an_ordinary_user_can_shift_a_clock():
-    trial = f"import sys; from {vdso_clock.__name__} import refusal; sys.exit(refusal())"
-    await asyncio.to_thread(subprocess.run, [sys.executable, "-c", trial], user=1000, check=True)
 
 
 async def test_a_node_is_paused(place):

@@ -16,4 +16,8 @@ from tests.needed import needs
 @needs(None if os.geteuid() == 0 else "it needs root to build the machine's file system")
 @pytest.mark.exhaustive
 def test_each_fault_takes_effect_and_heals(tmp_path):
-    machine.check_mechanisms(os.environ.get("EMULATED_TESTS", ""), tmp_path)
+    options = ["--noconftest", "--tb=short", "--color=no", "-vrP", "-k", os.environ.get("EMULATED_TESTS", "")]
+    options += ["-p", "tests.emulated.early_failures", "-o", "asyncio_default_fixture_loop_scope=module"]
+    console = machine.run(["python3", "-m", "pytest", *options, "tests/emulated/mechanisms.py"], tmp_path)
+    print(console)
+    assert "the command exited with 0" in console

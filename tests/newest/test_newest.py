@@ -50,4 +50,7 @@ def test_the_starter_project_gets_its_verdicts_with_the_newest_python_and_compos
 @needs(None if os.geteuid() == 0 else "it needs root to build the machine's file system")
 def test_clock_faults_work_on_debian_s_newest_kernel(tmp_path):
     machine.call(machine.CHECKOUT / "tests/install-needs", "emulated/needs")
-    machine.check_mechanisms("clock", tmp_path, machine.newest_kernel())
+    command = ["python3", "-m", "tests.emulated.clock_faults"]
+    console = machine.run(command, tmp_path, machine.newest_kernel(), docker=False)
+    print(console)
+    assert "the command exited with 0" in console
