@@ -41,7 +41,7 @@ async def of_a_child():
     clock.shift(-3 * HOUR_NS, 2.0)
     node.expect(-2, "after a jump with drift")
     os.kill(pid, signal.SIGSTOP)
-    os.waitid(os.P_PID, pid, os.WSTOPPED | os.WNOWAIT)
+    await asyncio.to_thread(os.waitid, os.P_PID, pid, os.WSTOPPED | os.WNOWAIT)
     clock.reset()
     assert vdso_clock._states(pid) == {"T"}
     os.kill(pid, signal.SIGCONT)

@@ -33,8 +33,9 @@ import signal
 import struct
 import subprocess
 import sys
+import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from cluster.places.processes import tracing
@@ -172,20 +173,19 @@ class VdsoClock:
             return
         self._install()
         if skew.drift == 0 and (self.skew.drift == 0 or skew == Skew()):
-            self._write(self._variables + _DRIFT_AT, bytes(_WORD))
-            self._write(self._variables + _AHEAD_AT, _SIGNED_WORD.pack(skew.ahead_ns))
+            ahead = _SIGNED_WORD.pack(skew.ahead_ns)
+            self._write({self._variables + _DRIFT_AT: bytes(_WORD), self._variables + _AHEAD_AT: ahead})
         else:
             with self._stopped():
-                self._write(self._variables, skew.pack())
+                self._write({self._variables: skew.pack()})
         self.skew = skew
 
     def _install(self) -> None:
         if self._installed:
             return
-        self._write(self._payload, self._code + Skew().pack())
+        words = {at: jump + self._read(at, _WORD)[len(jump) :] for at, jump in self._jumps.items()}
         with self._stopped(clear_of=tuple(self._jumps)):
-            for address, jump in self._jumps.items():
-                self._write(address, jump + self._read(address, _WORD)[len(jump) :])
+            self._write({self._payload: self._code + Skew().pack(), **words})
         self._installed = True
 
     @contextlib.contextmanager
@@ -230,19 +230,25 @@ class VdsoClock:
                 raise VdsoError(f"process {self.pid} did not stop within {STOP_BUDGET_S:g} s")
             time.sleep(STOP_POLL_S)
 
-    def _write(self, address: int, data: bytes) -> None:
+    def _write(self, pieces: Mapping[int, bytes]) -> None:
+        """Write each piece to its address, in order."""
         with _memory(self.pid) as memory:
-            write = functools.partial(os.pwrite, memory, data, address)
+
+            def write() -> bool:
+                return all(os.pwrite(memory, data, at) == len(data) for at, data in pieces.items())
+
             try:
-                written = write()
+                is_whole = write()
             except OSError:
-                written = self._write_as_tracer(write)
-            if written != len(data):
+                is_whole = self._write_as_tracer(write)
+            if not is_whole:
                 raise VdsoError(f"a write to the memory of process {self.pid} was incomplete")
 
-    def _write_as_tracer(self, write: Callable[[], int]) -> int:
+    def _write_as_tracer(self, write: Callable[[], bool]) -> bool:
         failure = f"the memory of process {self.pid} can't be written"
-        if tracer := tracing.tracer_of(self.pid):
+        if (tracer := tracing.tracer_of(self.pid)) == threading.get_native_id():  # see `_traced`
+            raise VdsoError(f"{failure}: {_PROTECTED}")
+        if tracer:
             raise VdsoError(f"{failure}: process {tracer} traces it already; detach that debugger")
         try:
             return tracing.as_tracer(self.pid, write)
