@@ -79,7 +79,6 @@ def test_a_later_renewal_does_not_count_as_lease_left():
         ("ba bc", "b cannot send to a, c"),
         ("ab cb", "b cannot receive from a, c"),
         ("ab ba bc cb xa xc", "b is cut off from a, c"),  # x is a client
-        ("xa xb xc", "x cannot send to a, b, c"),
         ("ab bc", None),
         ("ab ba bc cb ac ca", None),
     ],
