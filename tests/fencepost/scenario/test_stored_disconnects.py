@@ -5,7 +5,9 @@ from fencepost.scenario import dump, load
 BY_HAND = """\
 time_limit: 9s
 workload: {kind: mutex, clients: 2, keys: 1, rate: 5/s, lease: 2s, hold: 100ms}
-nemesis: [{fault: client-disconnect, mode: reset, target: one, at: 1s, for: 1s}]
+nemesis:
+  - {fault: client-disconnect, mode: reset, target: one, at: 1s, for: 1s}
+  - {fault: kill, target: one, at: 3s, for: 1s}
 """
 
 

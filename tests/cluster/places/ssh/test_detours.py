@@ -75,6 +75,8 @@ ROUTES = {
     "only replies are direct": ([replies("b")], [asks("nat")], True, False),
     "only a third node is direct": ([], [asks("c"), asks("nat")], True, False),
     "a server on this machine": ([replies("harness", OTHER)], [asks("harness")], True, False),
+    "the same for the other node": ([asks("harness")], [replies("harness", OTHER)], True, False),
+    "replies that were dropped": ([replies("b")], [], True, True),
     "a relay": ([replies("relay", OTHER)], [asks("relay")], False, False),
     "NAT": ([replies("public-b")], [asks("public-a")], False, False),
 }
