@@ -51,7 +51,9 @@ async def of_a_child():
 def of_a_container(node, pid):
     """As at `docker`: a helper in the node's PID namespace, or root outside it."""
     helper = ["unshare", "--mount-proc", sys.executable, "-m", process_tree_clock.__name__]
-    subprocess.run(["nsenter", "-pt", str(pid), *helper], input=f'["shift", {HOUR_NS}]\n', text=True, check=True)
+    subprocess.run(
+        ["nsenter", "--pid", f"--target={pid}", *helper], input=f'["shift", {HOUR_NS}]\n', text=True, check=True
+    )
     node.expect(1, "shifted as PID 1 by a helper")
     group = Path("/sys/fs/cgroup/node")
     group.mkdir()

@@ -9,6 +9,7 @@ MAC = "02:00:00:00:00:07"
 
 
 @pytest.mark.slow
+@pytest.mark.live
 @pytest.mark.release
 def test_compose_reads_a_resolved_project_back(monkeypatch):
     team.use_current_compose(monkeypatch)
