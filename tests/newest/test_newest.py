@@ -35,7 +35,9 @@ def test_the_starter_project_gets_its_verdicts_with_the_newest_python_and_compos
         folder.mkdir()
     (plugins / "docker-compose").symlink_to(newest.program("docker-compose"))
     environment = os.environ | {"DOCKER_CONFIG": str(tmp_path)}
-    assert newest.versions["docker-compose"] in machine.call("docker", "compose", "version", env=environment)
+    assert machine.call(plugins / "docker-compose", "version") == machine.call(
+        "docker", "compose", "version", env=environment
+    )
 
     def fencepost(*arguments, **variables):
         command = [newest.program("fencepost"), *arguments]
