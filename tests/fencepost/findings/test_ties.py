@@ -47,6 +47,19 @@ def needs_of(text, folder):
     return needs.of_story(read(folder / "story.yaml"))
 
 
+@pytest.mark.parametrize(
+    ("edit", "text"),
+    [
+        (("id: take, ", ""), "acquire, then pause of the leader, then acquire"),
+        (("new, do: acquire", "old, do: acquire"), "acquire, then pause of the leader, then acquire there"),
+        (("take, after: writes", "take, after: hit"), "pause of the leader, then acquire and acquire there"),
+        (("after: enough", "after: take"), "acquire, then pause of the leader"),
+    ],
+)
+def test_the_text_that_users_ids_are_made_of_stays(edit, text, tmp_path):
+    assert needs_of(STORY.replace(*edit), tmp_path).story == text
+
+
 def test_stories_differ_by_their_faults_roles_and_calls(tmp_path):
     edits = [
         ("", ""),
