@@ -56,8 +56,12 @@ def until(attempt: Attempt, time_s: float = math.inf) -> RecordedMoves | None:
     """Return the last moves that a period had begun by a time; None if it had begun none."""
     events = attempt.evidence.history.events
     moves = (event for event in events if event.process == NEMESIS and event.f == MOVE)
-    begun = [event for event in moves if event.time <= time_s * NANOSECONDS][-MOVES_MAX:]
+    begun = [event for event in moves if event.time <= time_s * NANOSECONDS]
     if not begun:
         return None
+    struck_s = (fault.start_s for fault in attempt.evidence.timeline.faults if fault.start > begun[-1].index)
+    if begun[1:] and min(struck_s, default=0) > time_s:  # a call that the previous move held up has ended only now
+        begun.pop()
+    begun = begun[-MOVES_MAX:]
     seconds = min(time_s, events[-1].time / NANOSECONDS) - begun[0].time / NANOSECONDS
     return RecordedMoves(attempt.case.scenario, tuple((event.value or {})[MOVE] for event in begun), seconds)

@@ -2,13 +2,17 @@
 
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace as changed
 
+from checker import History
+from checker.timeline import Timeline
 from checker.verdict import Verdict
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
+from fencepost.campaigns.locktest.periods import recorded_moves
 from fencepost.campaigns.replays import Shown, judge
 from fencepost.findings.accepted import Accepted
 from fencepost.gates.suites.planning import Plan
@@ -21,6 +25,7 @@ from tests.fencepost.locktest.periods import scripted_search
 from tests.fencepost.locktest.periods.scripted_search import search
 from tests.fencepost.locktest.stories import CRASH, TWO_HOLDERS, Story, without_docker  # noqa: F401
 from tests.fencepost.replays import outcomes
+from tests.fencepost.suites import made_up_runs
 
 
 def made(*moves):
@@ -40,6 +45,15 @@ def test_a_replay_has_the_moves_up_to_the_violation():
     result = searched(Story(during=made(*moves), after=TWO_HOLDERS + made("kill-other")))
     (bug,) = result.failures
     assert (bug.needs.move, repeated(result, bug)) == ("kill-leader", (moves[-1], *moves[1:]))
+
+
+@pytest.mark.parametrize(("shown_s", "move"), [(1.5, "pause-leader"), (4.5, "pause-leader"), (5.5, "kill-all")])
+def test_a_move_takes_the_blame_from_the_last_only_once_its_fault_has_begun(shown_s, move):
+    story = made_up_runs.Story().fault("pause", 2, 3).fault("kill", 5, 6)
+    story.nemesis(1000, "move", move="pause-leader")
+    story.nemesis(4000, "move", move="kill-all")
+    evidence = mock.Mock(history=History.of(story.events()), timeline=Timeline.of(story.events()))
+    assert recorded_moves.until(mock.Mock(evidence=evidence), shown_s).last == move
 
 
 def test_a_violation_before_its_period_s_first_move_has_those_of_the_last_period():
