@@ -15,6 +15,7 @@ KILL = 'nemesis kill {"fault": "f1", "action": "injected", "targets": ["n1"], "e
 FINAL = 'nemesis phase {"name": "final"}\n'
 HELD, RELEASE, ASKS = "0 acquire a\n0 ok 1\n", "0 release a 1\n0 ok\n", "1 acquire a\n"
 SECOND, ERROR, TOLD = f"{ASKS}1 ok 2\n", f"{ASKS}1 fail unavailable\n", "0 renew a 1\n0 fail not-held\n"
+SERVED, WAITS = "1 acquire b\n1 ok 5\n", f"{ASKS}@ 1\n1 fail held\n"
 
 
 def chances(count):
@@ -48,6 +49,9 @@ def test_a_violation_spans_the_counted_faults_between_its_calls(history, claim, 
         pytest.param(HELD + ASKS + RELEASE + "1 fail unavailable", False, id="failed beside the release"),
         pytest.param(HELD + ASKS + "0 release a 1\n0 fail not-held\n1 ok 2", False, id="the release failed"),
         pytest.param(HELD + ASKS + "0 inspect a\n0 ok 1\n1 ok 2", False, id="no release"),
+        pytest.param(HELD + SERVED + WAITS + KILL, True, id="kept waiting before a later fault"),
+        pytest.param(HELD + RELEASE + HELD + SERVED + WAITS, True, id="kept waiting by a second grant"),
+        pytest.param(HELD + "1 inspect b\n1 ok null\n" + WAITS, False, id="its node granted nothing"),
         pytest.param(KILL + ERROR, True, id="the first acquire fails closed"),
         pytest.param(KILL + SECOND, False, id="it is granted"),
         pytest.param(HELD + KILL + ERROR, False, id="no new leader answered the rival"),

@@ -99,6 +99,26 @@ def test_only_a_violation_replaces_a_missing_entry(findings, has_entry, tmp_path
         assert (judge(run, Reproduces(("told", OVERLAP))).entry is not None) is has_entry
 
 
+SHRUNK = replace(scenario(), workload=replace(scenario().workload, load=2), reproduces=BUG.with_rate(1, 3))
+ONE_MOVE = replace(scenario(), nemesis=(mock.Mock(listed=lambda _: ("a move",)),), reproduces=BUG)
+
+
+@pytest.mark.parametrize(
+    ("replay", "check", "violated", "shown", "others"),
+    [
+        (SHRUNK, OVERLAP, ["fencing", "crashes"], Shown.SAME_BUG, ["crashes"]),
+        (ONE_MOVE, OVERLAP, ["fencing"], Shown.SAME_BUG, []),
+        (SHRUNK, OVERLAP, ["crashes"], Shown.OTHER_BUG, ["crashes"]),
+        (SHRUNK, "available", ["fencing"], Shown.OTHER_BUG, ["fencing"]),
+        (replace(SHRUNK, reproduces=None), OVERLAP, ["fencing"], Shown.OTHER_BUG, ["fencing"]),
+    ],
+)
+def test_under_random_calls_any_safety_check_may_notice_an_unsafe_bug(replay, check, violated, shown, others, tmp_path):
+    run = replace(outcome(**dict.fromkeys(violated, INVALID)), scenario=replay)
+    trial = judge(stored(run, tmp_path, *(BugEntry(name, "") for name in violated)), Reproduces((check,)))
+    assert (trial.shown, [entry.claim for entry in trial.others]) == (shown, others)
+
+
 CLEAN = Trial(outcome(), Shown.NOTHING)
 FULL_DISK = Gap(Kind.FAILED, "no disk")
 

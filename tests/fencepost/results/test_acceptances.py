@@ -14,6 +14,7 @@ from fencepost.findings.finding import FurtherId
 from fencepost.findings.sightings import Replayed, Sighting
 from fencepost.gates.suites.findings_update import conclude
 from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.needs import Needs
 from fencepost.results.entries.bug_entry import BugEntry
 from tests.fencepost.results.constructed import ABSENT, FIXED, INVALID, MILDEST_FIRST, OVERLAP, SEEN, suite_run, tracked
 from tests.fencepost.suites import made_up_runs
@@ -197,3 +198,18 @@ def test_an_expired_former_id_is_a_deadline_for_the_bugs_that_showed(night, bugs
 
 def test_each_bug_of_a_run_is_tolerated_by_itself(night):
     assert night([NEW, STORED], accepting(NEW.id))[1].filed == {0: {NEW.id: NEW.id, STORED.id: None}}
+
+
+@pytest.mark.parametrize("is_renamed", [False, True])
+@pytest.mark.parametrize("story", ["", "a pause"])
+def test_the_id_of_a_story_accepts_what_an_earlier_search_named_by_its_check(story, is_renamed):
+    signature = replace(NEW.signature, faults=("random",))
+    further = FurtherId(STORED.signature, (signature.id,) if is_renamed else ())
+    bug = replace(NEW, signature=signature, needs=Needs(story=story), further=(further,))
+    covered = accepted.matched([bug], accepting(replace(signature, needs="a pause").id))
+    assert (bug.id in covered, STORED.id in covered) == (bool(story), bool(story) and is_renamed)
+
+
+def test_the_id_of_an_earlier_search_still_covers_all_its_bugs():
+    narrower = replace(formerly(STORED.id), signature=replace(NEW.signature, needs="a pause"))
+    assert list(accepted.matched([narrower, STORED], accepting(STORED.id))) == [narrower.id, STORED.id]

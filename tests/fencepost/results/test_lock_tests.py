@@ -1,8 +1,10 @@
 """From the cases of a `fencepost test` to its exit code."""
 
 from itertools import permutations
+from unittest import mock
 
 import pytest
+from msgspec import structs
 
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.tolerance import Tolerance
@@ -97,3 +99,14 @@ def test_a_former_id_accepts_its_bug_with_a_note_if_it_can_accept_others(former,
     test = lock_test(BROKEN, failures=[bug])
     tolerated = accepting(test.identify(bug, RunFolder(tmp_path)).former[0].id).apply(test)
     assert (judged(tolerated).exit, len(tolerated.notes)) == (0, notes)
+
+
+@pytest.mark.parametrize(("search", "code", "notes"), [(None, 0, 1), (mock.sentinel.figures, 1, 0)])
+def test_only_a_search_is_judged_again_by_its_stories(search, code, notes, tmp_path):
+    bug = failure(OVERLAP, trigger=Trigger("a kill", fault=""), former=((OVERLAP, Trigger("any fault")),))
+    test = lock_test(BROKEN, failures=[bug], search=search, summary="unsafe")
+    tolerance = accepting(test.identify(bug, RunFolder(tmp_path)).former[0].id)
+    before = tolerance.apply(test)
+    retold = structs.replace(before, failures=[failure("fencing", tolerated="accepted")])
+    after = tolerance.apply_again(before, retold)
+    assert (judged(after).exit, len(after.notes)) == (code, notes)
