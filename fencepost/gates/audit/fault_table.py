@@ -285,7 +285,7 @@ class FaultTable:
             blamed = {name for story in stories for name in _blamed(story, state, checked, faults)}
             for name in blamed:
                 self.rows[name].mark(claim, state, shared=len(blamed) > 1, counts=met[name])
-            if state is State.NOT_PROMISED and checked.verdict is Verdict.VALID:
+            if checked.verdict is Verdict.VALID:  # a known limit leaves the other faults their pass
                 for name in _rows_of(faults) - blamed:
                     self.rows[name].mark(claim, State.HELD, counts=met[name])
         return chances

@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from fencepost.gates.audit import checksums, home_paths
+from fencepost.gates.audit import home_paths
 from fencepost.results.entries import bug_entry
 from fencepost.runs.analysis import node_evidence
 from tests.fencepost.audit.calm_scenario import CALM
@@ -167,26 +167,6 @@ def test_the_envelope_signs_the_statement_as_dsse_specifies(audits, tmp_path):
     signed = f"DSSEv1 28 {envelope['payloadType']} {len(payload)} ".encode() + payload
     command = ["ssh-keygen", "-Y", "check-novalidate", "-n", "fencepost-audit", "-s", tmp_path / "sig"]
     subprocess.run(command, input=signed, check=True)
-
-
-@pytest.mark.parametrize("edit", ["none", "result", "tie", "history", "history without proof", "no run", "no list"])
-def test_an_edited_audit_fails_even_with_fresh_checksums(audits, tmp_path, edit):
-    copy = shutil.copytree(audits / "good", tmp_path / "a", ignore=shutil.ignore_patterns("*.sig", "*.dsse.json"))
-    statement = json.loads((copy / "statement.json").read_text())
-    predicate = statement["predicate"]
-    assert (predicate["result"], predicate["subjectTied"]) == ("WARNED", False)
-    run = copy / "runs" / predicate["runs"][0]["folder"]
-    predicate |= {"result": {"result": "PASSED"}, "tie": {"subjectTied": True}, "no list": {"runs": None}}.get(edit, {})
-    if "history" in edit:
-        shutil.copy(next(audits.glob("bad/runs/*/*/history.jsonl")), run)
-    if "without proof" in edit:
-        (run / "proof.json").unlink()
-    if edit == "no run":
-        shutil.rmtree(run)
-    predicate["configuration"][0]["digest"]["sha256"] = checksums.write_sums(copy)
-    (copy / "statement.json").write_text(json.dumps(statement))
-    done = fencepost("audit", "verify", copy)
-    assert (done.returncode, " release.whl sha256:" in done.stdout) == (int(edit != "none"), True), done.stdout
 
 
 def test_an_audit_in_which_nothing_ran_has_failed(audits, tmp_path):

@@ -140,19 +140,3 @@ def test_a_failover_needs_a_chance_in_a_stored_history_if_the_lock_promises_to_s
     table = table_of(test, tmp_path)
     assert table.rows["node kills"].cells["one holder"].state is State.HELD
     assert table.unchallenged() == ["failovers"] * missing
-
-
-@pytest.mark.parametrize(
-    ("steps", "fault", "survives", "missing"),
-    [
-        ([OWN, FREE], "kill", ["restart"], {"node kills"}),
-        ([OWN, RIVAL, FREE], "kill", ["restart"], set()),
-        ([OWN, FREE], "kill", [], set()),
-        ([OWN, FREE], "stop", ["restart"], {"node kills", "clean restarts"}),
-        ([OWN, FREE], "pause", [], {"node pauses"}),
-    ],
-)
-def test_a_library_needs_a_chance_across_what_it_promises_to_survive(tmp_path, steps, fault, survives, missing):
-    run = simulated(tmp_path, steps, f"{fault}, target: n1", nodes=1)
-    run.versions.write_text(json.dumps({"library": {"promises": {"survives": survives}}}))
-    assert set(FaultTable([run]).missing()) == {"client kills", "client pauses", *missing}

@@ -85,6 +85,10 @@ class Copy:
         certificate = verifier.load(file)
         file.write_bytes(msgspec.json.encode(seal(msgspec.structs.replace(certificate, proofs=proofs_of(certificate)))))
 
+    def swap_the_history_and_drop_its_proof(self):
+        shutil.copy(self.run("bad") / "history.jsonl", self.run("good"))
+        (self.run("good") / checksums.PROOF).unlink()
+
     def drop_the_violated_check(self):
         file = self.run("bad") / "run.json"
         file.write_text(file.read_text().replace("mutual-exclusion", "linearizable"))
@@ -150,6 +154,7 @@ FORGED = {
     "pass of a failed harness": (lambda audit: audit.end("good", failure="no disk", exit_code=255), "says passed"),
     "omitted harness failure": (lambda audit: audit.add_run("good", failure="no disk", exit_code=255), "omits"),
     "history": (lambda audit: shutil.copy(audit.run("bad") / "history.jsonl", audit.run("good")), "cannot be verified"),
+    "history without a certificate": (Copy.swap_the_history_and_drop_its_proof, "says passed"),
     "checks": (Copy.drop_the_violated_check, "certificate"),
     "chances": (lambda audit: audit.state_chances(like="no fault"), "chances"),
     "row of a promise": (lambda audit: audit.predicate["promises"][-1].update(result="passed"), "its promises"),
@@ -170,8 +175,13 @@ HONEST = {
     "retried run": lambda audit: audit.add_run("good", interrupted="SIGINT"),
     "run that never ended": lambda audit: (audit.add_run("good") / "results.json").unlink(),
     "violation before a harness failure": lambda audit: audit.end("bad", failure="no disk"),
+    "run that recorded no version": lambda audit: (
+        audit.add_run("good", interrupted="SIGINT") / "versions.json"
+    ).unlink(),
     "no certificate": lambda audit: (audit.run("good") / checksums.PROOF).unlink(),
-    "proof of an unknown check": lambda audit: audit.prove(lambda own: {"fair": own.proofs["mutual-exclusion"]}),
+    "proof of an unknown check": lambda audit: audit.prove(
+        lambda own: {**own.proofs, "fair": own.proofs["mutual-exclusion"]}
+    ),
 }
 
 
@@ -238,3 +248,10 @@ def test_only_earlier_rules_may_have_required_other_faults(audit, rules):
     audit.predicate["basicFaultsNotRun"].insert(0, "failovers")
     audit.predicate["faultRules"] = rules
     assert any("basicFaultsNotRun" in problem for problem in audit.verify().problems) == (rules == RULES)
+
+
+def test_it_says_what_it_could_not_check(audit):
+    audit.predicate["untested"] = ["good: no case ran for: power"]
+    facts = audit.verify().facts
+    assert dict(facts)["signer"].startswith("none")
+    assert "power" not in str(facts), "a test's gaps are read from its run"

@@ -13,6 +13,7 @@ from fencepost.results.lock_test import CaseResult, LockTestResult, State, write
 from fencepost.runs.analysis.outcome import Status
 from fencepost.runs.analysis.stored_run import StoredRun
 from tests.checker.script import events
+from tests.fencepost.audit.calm_scenario import CALM
 from tests.fencepost.typed import written
 from workloads.script_thread_mapping import STEP
 
@@ -81,7 +82,21 @@ def test_earlier_releases_took_a_symptom_for_a_violation(recheck, claim, state, 
         ({"folder": None}, VALID, Status.UNKNOWN),
         ({"doubts": {SAFE: "the search gave up"}}, VALID, Status.UNKNOWN),
         ({"state": State.ERROR}, UNKNOWN, Status.UNKNOWN),
+        ({"state": State.BROKEN}, VALID, Status.VIOLATION),
     ],
 )
 def test_a_test_passes_only_with_a_history_and_without_doubts(recheck, fields, result, status):
     assert recheck({SAFE: State.HELD}, {SAFE: result}, **fields)[:2] == (status, False)
+
+
+@pytest.mark.parametrize(("has_earlier_rules", "status"), [(True, Status.PASSED), (False, Status.VIOLATION)])
+def test_only_under_earlier_rules_an_expected_violation_covers_a_graver_one(
+    tmp_path, monkeypatch, has_earlier_rules, status
+):
+    run, checked = RunFolder(tmp_path), Results({SAFE: INVALID, "fencing": INVALID}, {}, {}, 0)
+    run.scenario.write_text(CALM.replace(SAFE, f"{SAFE}, fencing") + "expect: {invalid: [fencing]}")
+    write_json(run.results, checked.to_dict())
+    monkeypatch.setattr(StoredRun, "judge", lambda _: checked)
+    assert (
+        verification._recheck(run, "x", verification.Verification(has_earlier_rules=has_earlier_rules)).status is status
+    )
