@@ -66,7 +66,11 @@ def main() -> int:
         return 0
     trial.build_base()
     with ThreadPoolExecutor(options.jobs) as pool:
-        outcomes = list(pool.map(lambda variant: _run(variant, options), variants))
+        try:
+            outcomes = list(pool.map(lambda variant: _run(variant, options), variants))
+        except KeyboardInterrupt:
+            trial.interrupted.set()
+            sys.exit("Interrupted. The same command resumes.")
     of_mutants = [outcome for variant, outcome in zip(variants, outcomes, strict=True) if variant.change]
     of_controls = {outcome for variant, outcome in zip(variants, outcomes, strict=True) if not variant.change}
     if of_mutants:

@@ -8,11 +8,14 @@ import hashlib
 import json
 import re
 import shutil
+import signal
 import subprocess
+import threading
 import time
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from subprocess import PIPE, STDOUT
 
 from bench.mutated_services.services import FENCEPOST, Variant
 from cluster.places.docker import engine, image_build
@@ -30,6 +33,8 @@ class Outcome(enum.StrEnum):
 
 
 _OF_AUDIT = {0: Outcome.PASSED, 1: Outcome.FAILED, 2: Outcome.UNDECIDED, 3: Outcome.UNDECIDED}
+#: Ctrl-C also reaches the running commands, whose exit codes then look like results.
+interrupted = threading.Event()
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,12 +79,28 @@ def _step(variant: Variant, top: Path, command: str, *arguments: str) -> Step:
         return Step(**json.loads(record.read_text()))
     _build(variant, folder)
     began = time.monotonic()
-    with folder.with_suffix(".log").open("w") as log:
-        exit_code = subprocess.call([*FENCEPOST, command, *arguments], cwd=folder, stdout=log, stderr=log)
+    exit_code = _call(folder, command, *arguments)
+    if interrupted.is_set():
+        raise KeyboardInterrupt
     step = Step(exit_code, time.monotonic() - began)
-    if exit_code in _OF_AUDIT:  # it was neither interrupted nor broken
+    if exit_code in _OF_AUDIT:  # one that broke down is tried again next time
         record.write_text(json.dumps(asdict(step)))
     return step
+
+
+def _call(folder: Path, command: str, *arguments: str) -> int:
+    """Run a command, and return its exit code. `try` is stopped at a failed check, as later ones wait for timeouts."""
+    has_failed = False
+    with (
+        folder.with_suffix(".log").open("wb", buffering=0) as log,
+        subprocess.Popen([*FENCEPOST, command, *arguments], cwd=folder, stdout=PIPE, stderr=STDOUT) as process,
+    ):
+        for line in process.stdout:
+            log.write(line)
+            if command == "try" and line.startswith(b"failed ") and not has_failed:
+                has_failed = True
+                process.send_signal(signal.SIGINT)
+    return process.returncode
 
 
 def _build(variant: Variant, folder: Path) -> None:
