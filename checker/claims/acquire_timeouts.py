@@ -1,8 +1,8 @@
 """The claim `timely`: an acquire waits for as long as it was asked to.
 
-An acquire violates it by exceeding its `wait_ms` by more than `OVERRUN_NS`, by raising in the middle of its wait, or by
-giving up a wait without a limit. (A library that refuses by raising does so at once or at the end.) The limit is
-extended by stalls, and by the time that faults explain (`checker.faults.open_calls`).
+An acquire violates it by exceeding its `wait_ms` by more than `OVERRUN_NS`, by raising or giving up in the middle of
+its wait, or by giving up a wait without a limit. (A library that refuses by raising does so at once or at the end.) The
+limit is extended by stalls, and by the time that faults explain (`checker.faults.open_calls`).
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "timely"
+GAVE_UP_EARLY = "gave-up-early"
 STARVED, REJOINING = "CPU starvation", "the node had not served since a fault"
 SETUP = "the call first created an adapter"
 #: A wait without a limit has no end at which to raise, so it only needs to have begun.
@@ -80,11 +81,12 @@ def _faulty_ns(call: Operation, time: DisturbedTime) -> int | None:
 
 
 def _gave_up_early(one: Operation, *, stalled: bool) -> bool:
-    if wait_end(one) == OPEN and refused(one) and "cancel_ms" not in one.value:
+    gave_up = refused(one) and "cancel_ms" not in one.value
+    if wait_end(one) == OPEN and gave_up:
         return True
     began_ns = WAITED_NS if wait_end(one) == OPEN else MIDDLE_NS
     in_middle = one.invoke.time + began_ns <= one.last_time <= wait_end(one) - MIDDLE_NS
-    return one.reason is Reason.RAISED and in_middle and not stalled
+    return (gave_up or one.reason is Reason.RAISED) and in_middle and not stalled
 
 
 def _finding(one: Operation, narrator: FindingBuilder) -> Finding:
@@ -98,5 +100,5 @@ def _finding(one: Operation, narrator: FindingBuilder) -> Finding:
         limit = f"with a time limit of {one.value['wait_ms'] / 1000:g} s"
         role = f"was answered {late_s:.3f} s late" if late else f"ended {-late_s:.3f} s early"
     headline = f"key {one.key!r}: an acquire {limit} {ended} {took_s:.3f} s"
-    data = {"kind": "late-answer" if late else "gave-up-early", "late_s": late_s}
+    data = {"kind": "late-answer" if late else GAVE_UP_EARLY, "late_s": late_s}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, [(one, role)], key=one.key, data=data)

@@ -40,8 +40,8 @@ CASES: Mapping[Promise, tuple[str, ...]] = {
     ),
 }
 #: The basic checks correct a wrong declaration, on which all cases depend. No count of chances shows a race, or a
-#: short lease that is twice too long. An upgrade is planned only if the user has named a previous release.
-ALWAYS = ("basic-checks", "contend-free", "long-lease", "cluster.upgrade")
+#: short lease or wait that is off by half. An upgrade is planned only if the user has named a previous release.
+ALWAYS = ("basic-checks", "contend-free", "contend-waiting", "long-lease", "wait-11s", "cluster.upgrade")
 
 
 def covers(promises: Iterable[Promise], case: str) -> bool:

@@ -12,7 +12,7 @@ from dataclasses import replace
 import checker
 from checker import ClaimResult, Finding, Verdict
 from checker.bounds import FREE_NS
-from checker.claims import availability, ghost_locks, node_exits
+from checker.claims import acquire_timeouts, availability, ghost_locks, node_exits
 from checker.service import judge, outages
 from checker.timeline import NANOSECONDS
 from fencepost.basics import vocabulary
@@ -63,6 +63,8 @@ def _has_changed(finding: Finding, then: ClaimResult) -> bool:
     if finding.claim in judge.CLAIMS and finding.data.get("kind") in _OUTAGES:
         return True
     if finding.claim == availability.CLAIM and finding.faults:
+        return True
+    if finding.data.get("kind") == acquire_timeouts.GAVE_UP_EARLY:
         return True
     if finding.claim == ghost_locks.CLAIM:
         return then.verdict is Verdict.INVALID

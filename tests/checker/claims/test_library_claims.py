@@ -224,6 +224,14 @@ def test_who_waits_is_not_left_with_an_exception() -> None:
     assert judge("timely", waits.format(9)) is Verdict.VALID, "so it gave up"
 
 
+@pytest.mark.parametrize(
+    ("option", "took_s", "verdict"),
+    [("", 5, Verdict.INVALID), ("", 7.5, Verdict.VALID), (" cancel_ms=5000", 5, Verdict.VALID)],
+)
+def test_a_waiter_does_not_give_up_halfway(option: str, took_s: float, verdict: Verdict) -> None:
+    assert judge("timely", f"1 acquire a wait_ms=9000{option}\n@ {took_s}\n1 info gave up") is verdict
+
+
 ASKS = "1 inspect a\n1 ok null\n1 acquire a wait_ms={}\n"
 
 

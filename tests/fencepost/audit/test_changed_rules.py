@@ -33,6 +33,7 @@ CHANGES = {
     "outage beside a stuck lock": (finding(), finding(OUTAGE, STUCK), False),
     "overlap that is called an outage": (finding(), finding(replace(OVERLAP, data=OUTAGE.data)), False),
     "stuck lock": (finding(), finding(STUCK), False),
+    "wait that ended early": (finding(), finding(replace(OVERLAP, data={"kind": "gave-up-early"})), True),
     "stuck lock during a fault": (finding(), finding(replace(STUCK, faults=(KILL,))), True),
     "overlap during a fault": (finding(), finding(replace(OVERLAP, faults=(KILL,))), False),
     "ghost that is none today": (finding(GHOST), finding(), True),
