@@ -6,6 +6,7 @@ The same command resumes an interrupted measurement. After changing Fencepost, c
 from __future__ import annotations
 
 import argparse
+import signal
 import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -56,6 +57,12 @@ def _run(variant: Variant, options: argparse.Namespace) -> Outcome:
     return outcome
 
 
+def _interrupt(*_: object) -> None:
+    if not trial.interrupted.is_set():  # the running commands need time to remove their containers
+        trial.interrupted.set()
+        sys.exit("Interrupted. The same command resumes.")
+
+
 def main() -> int:
     """Print the results. Return 1 if they are void: a command broke down, or a control did not pass."""
     options = _options()
@@ -65,12 +72,9 @@ def main() -> int:
             print(f"{variant.name:38} {variant.change or 'control'}")
         return 0
     trial.build_base()
+    signal.signal(signal.SIGINT, _interrupt)
     with ThreadPoolExecutor(options.jobs) as pool:
-        try:
-            outcomes = list(pool.map(lambda variant: _run(variant, options), variants))
-        except KeyboardInterrupt:
-            trial.interrupted.set()
-            sys.exit("Interrupted. The same command resumes.")
+        outcomes = list(pool.map(lambda variant: _run(variant, options), variants))
     of_mutants = [outcome for variant, outcome in zip(variants, outcomes, strict=True) if variant.change]
     of_controls = {outcome for variant, outcome in zip(variants, outcomes, strict=True) if not variant.change}
     if of_mutants:

@@ -100,7 +100,14 @@ def _call(folder: Path, command: str, *arguments: str) -> int:
             if command == "try" and line.startswith(b"failed ") and not has_failed:
                 has_failed = True
                 process.send_signal(signal.SIGINT)
+    if command == "try" and process.returncode not in _OF_AUDIT and _server_has_raised(folder):
+        return 1
     return process.returncode
+
+
+def _server_has_raised(folder: Path) -> bool:
+    """Return whether the mutant, and not the machine, is to blame if its nodes did not start."""
+    return any(b"Traceback" in log.read_bytes() for log in folder.glob("store/*/*/nodes/*/node.log"))
 
 
 def _build(variant: Variant, folder: Path) -> None:
