@@ -110,9 +110,9 @@ def _build_image(image: str, project: Project, service: str, say: Say) -> None:
     from cluster.places.docker import engine, node_image
     from cluster.places.docker.compose import images
 
-    settings = project["services"][service]["build"]
     if commit := git(Path.cwd(), "rev-parse", "HEAD"):
-        settings.setdefault("labels", {}).setdefault(node_image.REVISION_LABEL, commit)
+        for settings in (one["build"] for one in project["services"].values() if "build" in one):
+            settings.setdefault("labels", {}).setdefault(node_image.REVISION_LABEL, commit)
     with contextlib.closing(engine.connect()) as client, engine.explained(f"{image} could not be built"):
         images.ensure(client, project, say)
         client.images.get(images.reference(project["services"][service])).tag(*split_reference(image))
