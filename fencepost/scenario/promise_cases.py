@@ -15,7 +15,7 @@ CASES: Mapping[Promise, tuple[str, ...]] = {
     Promise.EXPIRY: ("acquire-expired", "holder-killed", "contend-expired"),
     Promise.RENEWAL: ("renew", "renewals", "long-renewal"),
     Promise.RELEASE: ("release", "acquire-released"),
-    Promise.WAITING: ("wait", "give-up", "contend-waiting"),
+    Promise.WAITING: ("wait", "give-up", "contend-waiting", "contend-release"),
     Promise.LATE_RELEASE: ("late-release", "at-expiry.release", "holder-paused"),
     Promise.LATE_RENEWAL: ("late-renew", "at-expiry.renew", "holder-paused"),
     Promise.OLD_EXPIRY: ("at-expiry.reacquire",),
@@ -41,7 +41,7 @@ CASES: Mapping[Promise, tuple[str, ...]] = {
 }
 #: The basic checks correct a wrong declaration, on which all cases depend. No count of chances shows a race, or a
 #: short lease or wait that is off by half. An upgrade is planned only if the user has named a previous release.
-ALWAYS = ("basic-checks", "contend-free", "contend-waiting", "long-lease", "wait-11s", "cluster.upgrade")
+ALWAYS = ("basic-checks", "contend-free", "contend-release", "long-lease", "wait-11s", "cluster.upgrade")
 
 
 def covers(promises: Iterable[Promise], case: str) -> bool:

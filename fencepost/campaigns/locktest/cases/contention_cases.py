@@ -10,6 +10,8 @@ import itertools
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from checker.bounds import LATE_S
+from checker.claims import acquire_timeouts
 from fencepost.campaigns.locktest.cases import requirements
 from fencepost.campaigns.locktest.cases.baseline_cases import NO_FAULT, OWN, QUEUE_S, WAIT_S
 from fencepost.campaigns.locktest.cases.case_scenario import EXPIRY_SLACK_S, KEY, RIVAL, VICTIM, WITNESS, Case, Script
@@ -39,6 +41,8 @@ LATENCY_MS, ELECTION_LATENCY_MS = 20, 120
 THREADS_HOLDING, THREADS_WAITING = 12, 16
 #: Four clients with this many turns miss a call that hangs once in 300 times in 1 of 50 runs.
 MANY_TURNS = 300
+#: How long after the start of a wait the lock is released, round by round: from the same moment to a few round trips.
+RELEASE_DELAYS_MS = (0, 1, 2, 3, 5, 8, 13, 21) * 3
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
@@ -47,6 +51,8 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
         return
     yield _queue(subject)
     yield _free(subject)
+    if subject.promises.permits == 1 and acquire_timeouts.CLAIM not in subject.adapter.unpromised:
+        yield _wake_ups(subject)
     if subject.promises.lease != "never":
         yield _expired(subject)
     if "threads" in subject.adapter.safe_for and "thread" in subject.adapter.usages():
@@ -129,6 +135,32 @@ def _queue(subject: LockUnderTest) -> Case:
     steps = take_turns(script, (VICTIM, *others(script)), turns=4, wait_s=WAIT_S)
     script.require(requirements.contended(steps))
     return script.case("contend-waiting", CONTENTION, "several clients wait for the lock in turn", event=CONTENTION)
+
+
+def _wake_ups(subject: LockUnderTest) -> Case:
+    """Return a case in which a release may fall between a waiter's refusal and its sleep, and fail to wake it.
+
+    Each lock has only one waiter, because in a queue the next release would wake it after all.
+    """
+    script = Script(subject, LEASE_S)
+    clients = VICTIM, *_contenders(script)[:-1]
+    connect(script, clients)
+    races = []
+    for pair in script.in_parallel(len(clients) // 2):
+        key = f"k{pair + 3}"
+        for number, delay_ms in enumerate(RELEASE_DELAYS_MS):
+            holder, waiter = f"holder-{pair}-{number}", f"waiter-{pair}-{number}"
+            script.acquire(holder, clients[2 * pair], key=key, retry_s=1)
+            script.acquire(waiter, clients[2 * pair + 1], key=key, wait_s=LATE_S)
+            script.detach()
+            script.sleep(delay_ms / 1000)
+            script.release(holder)
+            script.join(waiter)
+            script.release(waiter)
+            races.append((waiter, f"release-{holder}"))
+    script.require(requirements.overlapped(races))
+    title = "the lock is released just as a client begins to wait"
+    return script.case("contend-release", CONTENTION, title, event=CONTENTION)
 
 
 def _expired(subject: LockUnderTest) -> Case:
