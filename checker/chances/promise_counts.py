@@ -19,7 +19,7 @@ from checker.operations import LOST, OPEN, Operation
 from checker.options import Plan
 
 #: A rule can have a chance at any grant. These two bound the cost of a long history, so its counts are lower bounds.
-RULE_CALLS, COUNT_MAX = 10_000, 100
+RULE_CALLS, COUNT_MAX = 10_000, 10
 #: Only the right answer counts for these rules. The others rely on the check that would report a second holder.
 _SELF_EVIDENT = (Promise.EXPIRY, Promise.RELEASE, Promise.WAITING, Promise.LOSS_NOTICED)
 
@@ -36,11 +36,11 @@ class PromiseCounts:
         claims: Collection[str],
     ) -> None:
         self._operations = operations
-        self._holders = holders
         self._occasions = occasions
         self._exemptions = exemptions
         self._checked = {CATALOG[claim].chances for claim in claims}
         self._keys = [KeyCalls(calls, exemptions) for calls in grouped(operations, lambda call: call.key).values()]
+        self._rules = [KeyRules(key, holders, exemptions) for key in self._keys]
 
     def by_key(self, plan: Plan, chances: Chances) -> dict[str, int]:
         """Return the chances of each promise, given those of each kind of fault."""
@@ -71,5 +71,5 @@ class PromiseCounts:
             for occasion in self._occasions.all:
                 yield from minorities.chances(self._keys, occasion, exemptions.timeline, exemptions.impacts.servers)
         else:
-            for key in self._keys:
-                yield from KeyRules(key, self._holders, exemptions).chances(rule)
+            for key in self._rules:
+                yield from key.chances(rule)

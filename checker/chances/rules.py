@@ -34,6 +34,8 @@ class KeyRules:
         self._holders = holders
         self._promises = exemptions.promises
         self._client = exemptions.impacts.client
+        # Most keys of a test are never contended, and then need none of the costly indexes.
+        self._last_challenge_ns = max((call.last_time for call in key.acquires if _was_kept_out(call)), default=-1)
 
     def chances(self, rule: Promise) -> Iterator[Operation]:
         """Yield a call for each grant that had a chance to break one of the rules in `FINDERS`."""
@@ -127,9 +129,13 @@ class KeyRules:
         for later in grants[following : following + 2 * permits - 1]:
             if self._client(later) == self._client(grant) or (is_shared(grant) and is_shared(later)):
                 continue
-            if len(self._other_holders(later, later.last_time)) >= permits - 1:
+            if self._fills_the_lock(later):
                 return later
         return None
+
+    def _fills_the_lock(self, grant: Operation) -> bool:
+        others = self._promises.permits - 1
+        return not others or len(self._other_holders(grant, grant.last_time)) >= others
 
     def _late_calls(self, grant: Operation, *functions: str) -> Iterator[Operation]:
         """Yield the answered calls that a holder made after its lock had gone to another client."""
@@ -147,16 +153,24 @@ class KeyRules:
 
     def _other_kept(self, former: Operation, start_ns: int, end_ns: int) -> Operation | None:
         """Return a rival that another client's grant, which was in force at `start_ns`, kept out after `end_ns`."""
+        if self._last_challenge_ns < end_ns:
+            return None
         for holder in self._other_holders(former, start_ns):
             if (rival := self._kept_after(holder, end_ns)) is not None:
                 return rival
         return None
 
     def _kept_after(self, grant: Operation, time_ns: int) -> Operation | None:
+        if self._last_challenge_ns < time_ns:
+            return None
         acquires = self._key.acquires
         earlier = bisect_left(acquires, time_ns, key=lambda call: call.invoke.time)
         position = max(grant.end, acquires[earlier - 1].index) if earlier else grant.end
         return self._holders.kept_out(self._key, grant, position, time_ns)
+
+
+def _was_kept_out(acquire: Operation) -> bool:
+    return acquire.outcome != "ok" or acquire.last_time - acquire.invoke.time > WAITED_NS_MIN
 
 
 FINDERS = {

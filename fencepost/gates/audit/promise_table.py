@@ -19,7 +19,6 @@ from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, FaultC
 from checker.chances.promise_list import Promise, of_promises
 from checker.verdict import EXIT_UNKNOWN
 from cluster.plurals import counted
-from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.fault_rows import by_row
 from fencepost.results.lock_test import LockTestResult, State, read_test
@@ -115,8 +114,7 @@ class LockPromises:
         chances = min(sources.total(), counted_in_all)
         for source in self._failed:
             if source.breaks(promise):
-                evidence = f"{vocabulary.checks(source.violated)} failed in"
-                return PromiseRow(promise, Standing.FAILED, chances, evidence, source)
+                return PromiseRow(promise, Standing.FAILED, chances, "a violation in", source)
         for source in sources:
             if not source.is_clean:
                 return PromiseRow(promise, Standing.UNDECIDED, chances, "a check did not pass in", source)

@@ -206,4 +206,5 @@ def describe(outcome: Outcome) -> str:
         if finding.message
     ]
     idle = any(result.verdict is Verdict.NOT_JUDGED for result in results.claims.values())
+    first = list(dict.fromkeys(first))  # a test gives each violated check the reason of its case
     return "; ".join([*([found] if results.violated else []), *first]) or f"every {'applicable ' * idle}check passed"

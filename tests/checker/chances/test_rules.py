@@ -5,7 +5,9 @@ import pytest
 from checker import Promises
 from checker.chance_counts import ANY, ONE_HOLDER, Count, FaultCounts, total
 from checker.chances import promise_counts
+from checker.chances.key_calls import KeyCalls
 from checker.chances.promise_list import Promise, of_promises, rules_of, survivals_of
+from checker.chances.second_holders import SecondHolders
 from checker.promises import EVERYTHING
 from fencepost.results import no_chance
 from tests.checker.claims.timed_lines import LEADER, acquire, apart, check, elected, fault, release
@@ -113,6 +115,12 @@ def test_tokens_and_releases_need_no_check_of_exclusion(faults):
 
 def test_the_death_of_a_holder_is_no_release():
     assert counts(TAKEN_OVER + release(2, 1, "info killed"))[Promise.EXPIRY] == 1
+
+
+def test_an_uncontended_lock_needs_no_index_of_its_holds(monkeypatch):
+    monkeypatch.setattr(KeyCalls, "holders", None)
+    monkeypatch.setattr(SecondHolders, "kept_out", None)
+    assert counts(RELEASED + acquire(3, 2))[Promise.RELEASE] == 1
 
 
 def test_a_waiter_tests_the_length_of_a_lease():
