@@ -82,7 +82,7 @@ class Excuses:
 
     def _explanation(self, finding: Finding) -> Threat | None:
         """Return the fault that explains a finding, if possible one that is not in doubt; None if there is none."""
-        if finding.verdict is Verdict.VALID or not finding.operations:
+        if not finding.operations:
             return None
         kind = finding.data.get("kind")
         if kind == "held-forever" and self._promises.lease == "never":
@@ -221,7 +221,7 @@ def _contradictions(grants: Sequence[Operation]) -> Iterator[tuple[int, int]]:
     peaks: list[Operation] = []
     owners: dict[int, Operation] = {}
     for grant in grants:
-        while unanswered and unanswered[-1].end < grant.index:
+        while unanswered[-1].end < grant.index:  # the grant itself stays in the list
             answered = unanswered.pop()
             while peaks and token_of(peaks[-1]) <= token_of(answered):
                 peaks.pop()

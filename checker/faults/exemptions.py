@@ -198,7 +198,7 @@ class Exemptions:
         """
         renewed = self._keys[grant.key].last_renewal(grant, time).invoke.time
         life = lifetime_ns(self.promises, grant.lease_ns)
-        margin = 0 if life == FOREVER else self._causes.size_ns(grant)
+        margin = self._causes.size_ns(grant)
         if self.promises.lease == "ends" and time >= renewed + life - margin:
             return Threat(renewed + life - margin, time, "its lease ran out", fault="the end of its lease")
         since = max(self._granted_from(grant), time - min(life, SESSION_NS) - SETTLE_NS)
@@ -305,14 +305,16 @@ class Exemptions:
     @cached_property
     def _seen_lease_restarts(self) -> Postponements:
         """Return `_lease_restarts` without the end of a fault during which the other servers elected a leader."""
-        replaced = {
-            span
-            for one in self.impacts.all
-            if one.outage and self.timeline.leaders and not one.nodes & self.impacts.leaders(one.heals, one.end)
-            if not self.impacts.no_majority_without(one.nodes) and one.nodes & self.impacts.leaders(one.start, one.end)
-            for span in self.tolerated.transitions(one, one.end + SETTLE_NS)
-        }
+        replaced: set[Interval] = set()
+        for fault in filter(self._deposed_leader, self.impacts.all):
+            replaced.update(self.tolerated.transitions(fault, fault.end + SETTLE_NS))
         return Postponements(span for span in self._lease_restarts.intervals if span not in replaced)
+
+    def _deposed_leader(self, fault: Impact) -> bool:
+        """Return whether the fault took out a minority with the leader, and another server led at its healing."""
+        if not fault.outage or self.impacts.no_majority_without(fault.nodes):
+            return False
+        return self._causes.hits_leader(fault) and fault.nodes.isdisjoint(self.impacts.leaders(fault.heals, fault.end))
 
     @cached_property
     def elections(self) -> list[tuple[int, int]]:
@@ -345,7 +347,7 @@ class Exemptions:
             if (bounded := self._bound(reaching, grant)) is None:
                 continue
             threats: Iterable[Threat] = [bounded._replace(start=self._age(reaching, grant))]
-            if self._connected and not bounded.loses_state:
+            if not bounded.loses_state:
                 for rule in (self._witness, self._loss, self._write):
                     threats = [left for threat in threats for left in rule(threat, grant)]
             for threat in threats:
@@ -453,7 +455,10 @@ class Exemptions:
         set.
         """
         leased = grant.lease_ns is not None and self.promises.lease == "ends"
-        life = latest_expiry_ns(self.promises, grant.lease_ns) if self._connected or leased else grant.lease_ns or 0
+        if self._connected or leased:
+            life = latest_expiry_ns(self.promises, grant.lease_ns)
+        else:  # nothing expires, so a loss must show soon
+            life = grant.lease_ns or 0
         restarts = self._lease_restarts if threat.reason in STATE_LOSSES else self._seen_lease_restarts
         since = max(threat.end, threat.resumed, completed(grant))
         bound = self._expires_by(grant, since, life, restarts) + SETTLE_NS
@@ -466,18 +471,17 @@ class Exemptions:
 
         def orphan_ends(acquire: Operation) -> int:
             """Return when a grant that its client does not know of has expired. Only a session would keep it alive."""
-            renewed = self.promises.lease == "renewed" and acquire.completion is not None
+            if self.promises.lease != "renewed":
+                return FOREVER
             own_life = latest_expiry_ns(self.promises, acquire.lease_ns)
-            return self._expires_by(grant, completed(acquire), own_life, restarts) + SETTLE_NS if renewed else FOREVER
+            return self._expires_by(grant, completed(acquire), own_life, restarts) + SETTLE_NS
 
         alive = [] if self.promises.several else list(key.seen_alive(grant, survived, lost, orphan_ends))
         if not all(self._disturbed(sign, grant) for sign in alive):
             return None
-        if lost <= bound:
-            return threat
         if threat.sure and not alive:
             return threat if threat.loses_state else threat._replace(rule=Rule.SURE_LOSS)
-        if self._connected and not self._is_brief(threat, grant) and self._sessions.has_ended(grant, survived):
+        if not self._is_brief(threat, grant) and self._sessions.has_ended(grant, survived):
             return threat._replace(rule=Rule.SESSION_GONE)
         return threat._replace(doubt=threat.doubt or LATE_LOSS)
 

@@ -147,8 +147,6 @@ class _Judge:
             calls = cited_calls(finding, self._case.history.operations)
             is_undecided = calls and self._is_undecided(calls[0].invoke.time, max(call.last_time for call in calls))
             findings.append(doubted(finding, UNKNOWN_QUORUM) if is_undecided else finding)
-        if tuple(findings) == stalls.findings:
-            return stalls
         verdict = Verdict.worst(finding.verdict for finding in findings)
         return replace(stalls, verdict=verdict, findings=tuple(sorted(findings, key=_is_doubt)))
 

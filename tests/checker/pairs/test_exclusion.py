@@ -1,0 +1,60 @@
+"""The claims `mutual-exclusion` and `fencing`."""
+
+from unittest import mock
+
+from checker import ClaimResult, Verdict
+from checker.claims import mutual_exclusion
+from checker.lock import overlaps, precedence
+from checker.lock.token_order_exclusion import Undecided
+from tests.checker.pairs.notation import pairs
+
+TOKENS = "checks=[fencing] tokens=per-key prefilter=true"
+EXCLUSION = "checks=[mutual-exclusion]"
+
+
+@pairs(
+    "",
+    f"""
+    a falling token: {TOKENS}; 1 c1 acquire token=2; 2 c2 acquire token={{1|3}}
+    one token for concurrent acquires: {TOKENS}; 1-3 c1 acquire token=2; 2-4 c2 acquire token={{2|1}}
+    a jump below the rest of the lease: {EXCLUSION}; 1 c1 acquire; 3 c2 acquire;
+        2-9 clock n1 clock=lease breaks=true jump={{1|9}}
+""",
+)
+def test_it_is_a_violation(run):
+    return run.results.violated
+
+
+@pairs(f"{TOKENS}; 1 c1 acquire token=1", "without the prefilter: {prefilter=false|}")
+def test_a_graph_is_built_for_tokens_in_order(run):
+    with mock.patch.object(precedence, "token_violations", return_value=[]) as search:
+        return run.results and search.called
+
+
+@pairs(
+    f"{EXCLUSION} nodes=1 survives=[]",
+    """
+    after the fault: 1 c1 acquire; 2-3 kill n1; {4|1.5} c2 acquire
+    with a grant that only an inspect shows: tokens=per-key; 1 c1 acquire token=1; {2-3 kill n1|};
+        4..5/1 c2 inspect token=2
+    unless it is reported: lease=session session_timeout_s=4 tokens={none|per-key}; 1-8 c1 acquire token=1;
+        1.5-9 c2 acquire token=2; 1.6-8.9 client-pause c2
+""",
+)
+def test_an_overlap_is_exempt(run):
+    return [len(overlap.events) for overlap in run.results.claims["mutual-exclusion"].excused] == [2]
+
+
+@pairs(f"{EXCLUSION} nodes=1 survives=[]; 2-3 kill n1", "a key: {1 c1 acquire; 4 c2 acquire|}")
+def test_an_abandoned_search_is_no_pass(run):
+    undecided = mock.Mock(return_value=Undecided(9))
+    with mock.patch.object(overlaps, "find_overlaps", undecided):
+        with mock.patch.object(mutual_exclusion, "find_overlaps", undecided):
+            return run.results.claims["mutual-exclusion"].verdict is Verdict.UNKNOWN
+
+
+@pairs("1 c1 acquire; 9 c2 acquire", "a lock that a fault can end: {survives=[]|}")
+def test_exempt_overlaps_are_searched(run):
+    with mock.patch.object(run.exemptions, "may_apply", return_value=False) as may_apply:
+        mutual_exclusion.with_exemptions(run.history, run.exemptions, lambda _: ClaimResult(Verdict.VALID), None)
+    return may_apply.called
