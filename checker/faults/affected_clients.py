@@ -38,4 +38,4 @@ def count(operations: Iterable[Operation]) -> int:
 
     # The highest process must continue another, and its number can be far too large to count up to.
     highest = max(began, default=0)
-    return next(filter(fits, sorted(highest - one for one in gone if one < highest)), highest + 1)
+    return next(filter(fits, sorted(highest - one for one in gone)), highest + 1)

@@ -455,10 +455,9 @@ class Exemptions:
         set.
         """
         leased = grant.lease_ns is not None and self.promises.lease == "ends"
+        life = grant.lease_ns or 0  # if nothing expires, a loss must show soon
         if self._connected or leased:
             life = latest_expiry_ns(self.promises, grant.lease_ns)
-        else:  # nothing expires, so a loss must show soon
-            life = grant.lease_ns or 0
         restarts = self._lease_restarts if threat.reason in STATE_LOSSES else self._seen_lease_restarts
         since = max(threat.end, threat.resumed, completed(grant))
         bound = self._expires_by(grant, since, life, restarts) + SETTLE_NS

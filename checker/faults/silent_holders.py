@@ -63,7 +63,7 @@ class SilentHolders:
 
     def session_end(self, fault: Impact, waiter: Operation) -> int:
         """Return when the sessions that a fault has silenced no longer block a waiter; FOREVER if they may go on."""
-        if self._promises.lease != "session" or self._promises.session_timeout_s is None:
+        if self._promises.session_timeout_s is None:
             return FOREVER
         if not all(self._is_silenced(client, fault) for client in fault.clients or ()):
             return FOREVER
@@ -73,13 +73,14 @@ class SilentHolders:
         """Rule 3: return when the last message that the client had sent before its silence has arrived."""
         heard = silence.in_effect
         for fault in self._impacts.delaying(call, silence.heals, since=heard):
-            if fault is silence or fault.closes or self._tolerated.spares(call, fault):
+            if fault.start > heard or fault.closes or self._tolerated.spares(call, fault):
                 continue
-            # A client fault that outlasts the silence delivers nothing during it.
-            if fault.clients is not None and fault.lag == silence.lag and fault.heals >= silence.heals:
-                continue
-            if fault.start <= heard:
+            if fault.lag < FOREVER:
+                heard += fault.lag
+            elif fault.delivered < silence.heals:  # otherwise it delivers nothing during the silence
                 heard = max(heard, fault.delivered)
+            elif fault.clients is None:  # a server that is only degraded may still deliver at any time
+                return silence.heals
         return heard
 
     @cached_property

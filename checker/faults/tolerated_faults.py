@@ -95,7 +95,7 @@ class ToleratedFaults:
 
         A faulty node that was asked for the same key is no bystander: it may have left an entry, or lost a release.
         """
-        if not (faults and self._is_pinned and self.is_bystander(call, faults)):
+        if not (self._is_pinned and self.is_bystander(call, faults)):
             return None
         if self.next_served(call.node, max(faults[0].start, call.last_time - LONG_NS)) > call.last_time + SETTLE_NS:
             return None

@@ -144,7 +144,12 @@ class Run:
 
     def _add_fault(self, start, end, kind, targets, detail):
         heals = ns(detail.pop("heals")) if "heals" in detail else end
-        value = {"fault": f"f{len(self._lines)}", "targets": targets, "detail": detail, "evidence": "seen"}
+        value = {
+            "fault": f"f{len(self._lines)}",
+            "targets": targets,
+            "detail": detail,
+            "evidence": detail.pop("evidence", "seen"),
+        }
         value["breaks"] = ["clock_error"] * detail.pop("breaks", False)
         if "cuts" in detail:
             detail["cuts"] = [link for cut in detail["cuts"].split(",") for link in _links(cut)]

@@ -48,9 +48,11 @@ def test_an_overlap_is_exempt(run):
 @pairs(f"{EXCLUSION} nodes=1 survives=[]; 2-3 kill n1", "a key: {1 c1 acquire; 4 c2 acquire|}")
 def test_an_abandoned_search_is_no_pass(run):
     undecided = mock.Mock(return_value=Undecided(9))
-    with mock.patch.object(overlaps, "find_overlaps", undecided):
-        with mock.patch.object(mutual_exclusion, "find_overlaps", undecided):
-            return run.results.claims["mutual-exclusion"].verdict is Verdict.UNKNOWN
+    with (
+        mock.patch.object(overlaps, "find_overlaps", undecided),
+        mock.patch.object(mutual_exclusion, "find_overlaps", undecided),
+    ):
+        return run.results.claims["mutual-exclusion"].verdict is Verdict.UNKNOWN
 
 
 @pairs("1 c1 acquire; 9 c2 acquire", "a lock that a fault can end: {survives=[]|}")
