@@ -147,8 +147,8 @@ def _unserved(one: Operation) -> bool:
 
 
 def _waited(one: Operation) -> bool:
-    """Return whether the operation is an acquire that succeeded after a long wait."""
-    if one.f != "acquire" or one.outcome != "ok" or one.last_time - one.invoke.time <= LONG_NS:
+    """Return whether the acquire succeeded after a long wait."""
+    if one.outcome != "ok" or one.last_time - one.invoke.time <= LONG_NS:
         return False
     return wait_end(one) - one.invoke.time > LONG_NS
 
@@ -210,7 +210,7 @@ def _free(
     """
     gaps = list(_gaps(held, permits))
     starts = [start for start, _, _ in gaps]
-    served = sorted(span.by.completion.time for span in held if span.by.outcome == "ok" and span.by.completion)
+    served = sorted(span.by.last_time for span in held if span.by.outcome == "ok")
     asked_since: dict[int, int] = {}
     reported: set[int] = set()
     for call, begin in calls:

@@ -11,7 +11,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from checker.claims.node_exits import CLAIM, CRASH, EXIT, LAST_LINES, LINE_CHARACTERS
-from checker.error_reasons import KILLED, Reason
 from checker.events import NEMESIS, Event
 from checker.faults.affected_clients import CLIENT
 from checker.faults.exemptions import Exemptions, Threat, doubted
@@ -66,18 +65,24 @@ def _loss(event: Event, history: History, exemptions: Exemptions) -> Threat | No
 def _grants_at(event: Event, history: History, exemptions: Exemptions) -> Iterator[Operation]:
     """Yield the grants that the exiting process had not released."""
     client = (event.value or {})["client"]
+    started = _process_start(event, history, exemptions)
     for operations in history.by_key.values():
         releases = calls_by_grant(operations, ("release",))
         for grant in operations:
-            own = grant.index in releases and f"{CLIENT}{exemptions.impacts.client(grant)}" == client
-            if own and grant.index < event.index and not any(_is_over(one, event) for one in releases[grant.index]):
+            if grant.index not in releases or f"{CLIENT}{exemptions.impacts.client(grant)}" != client:
+                continue
+            is_released = any(call.outcome == "ok" and call.end < event.index for call in releases[grant.index])
+            if started < grant.index < event.index and not is_released:
                 yield grant
 
 
-def _is_over(release: Operation, event: Event) -> bool:
-    """Return whether a release had succeeded before the exit, or stands for the end of an earlier process."""
-    ended = release.outcome == "ok" or release.reason is Reason.ENDED or release.error == KILLED
-    return ended and release.end < event.index
+def _process_start(event: Event, history: History, exemptions: Exemptions) -> int:
+    """Return the history position at which the exiting client's previous process ended; -1 if it had none."""
+    client = (event.value or {})["client"]
+    ends = [earlier.index for earlier in exits(history.events) if (earlier.value or {})["client"] == client]
+    kills = (fault for fault in exemptions.timeline.faults if fault.kind == "client-kill" and client in fault.targets)
+    ends += [kill.start for kill in kills if kill.end is not None and kill.end < event.index]
+    return max((end for end in ends if end < event.index), default=-1)
 
 
 def _excuse(event: Event, loss: Threat) -> Excused:

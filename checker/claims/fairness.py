@@ -68,7 +68,7 @@ def _overtaken(
     waiting: Sequence[Operation], operations: Sequence[Operation], margin_ns: int
 ) -> Iterator[tuple[Operation, Operation]]:
     """Yield each overtaken waiter with an acquire that overtook it."""
-    grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok" and one.token is not None]
+    grants = [one for one in operations if one.f == "acquire" and one.token is not None]
     last: Operation | None = None
     before: dict[int, Operation | None] = {}
     for grant in sorted(grants, key=_token):

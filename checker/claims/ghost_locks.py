@@ -226,7 +226,7 @@ def _likely_cause(operations: Sequence[Operation], final: int) -> tuple[Operatio
     for one in reversed(operations):
         if one.index > final:
             continue
-        if one.f == "release" and one.outcome != "ok" and one.error != "not-held" and one.token not in returned:
+        if one.f == "release" and one.error != "not-held" and one.token not in returned:
             return one, "failed to release the lock"
         if one.f == "acquire" and one.outcome == "info":
             return (

@@ -67,7 +67,7 @@ def _with_unissued_tokens(operations: Sequence[Operation], guarded: Sequence[Ope
     """Return the guarded writes whose token the lock never issued; empty if the lock issued no tokens at all."""
     shown = {one.token for one in operations if one.f in ("acquire", "inspect", "renew") and one.outcome == "ok"}
     shown.discard(None)
-    written = [one for one in guarded if one.f == "write" and one.token is not None]
+    written = [one for one in guarded if one.f == "write"]
     return [one for one in written if one.token not in shown] if shown else []
 
 

@@ -48,7 +48,7 @@ def check(
         starts, successors = _starts(operations), _successors(operations)
         for position, grant in enumerate(operations):
             lease_ns = grant.lease_ns
-            if grant.f != "acquire" or grant.outcome != "ok" or lease_ns is None or grant.token is None:
+            if grant.f != "acquire" or lease_ns is None or grant.token is None:
                 continue
             judged += 1
             own = moves.get(grant.token, [])
@@ -139,7 +139,7 @@ def _moves(operations: Sequence[Operation]) -> tuple[dict[int, list[Operation]],
             continue
         if operation.f in ("release", "renew"):
             moves.setdefault(operation.token, []).append(operation)
-        elif operation.f == "inspect" and operation.outcome == "ok":
+        elif operation.f == "inspect":
             seen.setdefault(operation.token, []).append(operation)
     return moves, seen
 

@@ -158,7 +158,7 @@ def _held_up(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
 
 
 def _delivered_late(acquire: Operation, exemptions: Exemptions, grace_ns: int) -> Iterator[Span]:
-    if acquire.reason is not Reason.RAISED or refused(acquire):
+    if acquire.reason is not Reason.RAISED:
         return
     start, end = acquire.invoke.time, acquire.last_time
     faults = exemptions.impacts.affecting(acquire, end, end)
@@ -191,10 +191,10 @@ def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions,
     for one in own:
         if is_stray(one, grant, own):
             continue
-        if one.f == "release" and one.completion is not None and (one.outcome == "ok" or one.error == "not-held"):
+        if one.f == "release" and (one.outcome == "ok" or one.error == "not-held"):
             if one.outcome == "ok" or (promises.lease != "ends" and last.f != LOST):
-                return Span(start, one.completion.time, grant)
-            kept, gone = False, one.completion.time
+                return Span(start, one.last_time, grant)
+            kept, gone = False, one.last_time
             break
         reported_lost = one.f == LOST and one.outcome == "ok" and promises.lease in ("renewed", "session")
         if one.f in ("release", "renew") or reported_lost:

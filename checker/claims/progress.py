@@ -95,7 +95,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
             if end_ns - start_ns <= seconds_max * NANOSECONDS:
                 continue
             begun = asked[bisect_left(invoked, start_ns) : bisect_right(invoked, end_ns)]
-            unanswered = [one for one in begun if _unanswered(one, start_ns, end_ns)]
+            unanswered = [one for one in begun if _unanswered(one, end_ns)]
             unanswered = [call for call in unanswered if not _met_client_fault(call, time.exemptions)]
             silent = {one.node for one in unanswered if one.node}
             # A client of independent servers asks them all.
@@ -208,11 +208,11 @@ def _answered(operation: Operation) -> bool:
     return operation.outcome == "ok" or (operation.outcome == "fail" and operation.error in ANSWERS)
 
 
-def _unanswered(operation: Operation, start_ns: int, end_ns: int) -> bool:
-    """Return whether the operation began and ended within the interval, without an answer."""
+def _unanswered(operation: Operation, end_ns: int) -> bool:
+    """Return whether the operation ended by `end_ns`, without an answer."""
     if operation.completion is None or _answered(operation) or "abandon_ms" in operation.value:
         return False
-    return operation.invoke.time >= start_ns and wait_end(operation) <= _ended_ns(operation) <= end_ns
+    return wait_end(operation) <= _ended_ns(operation) <= end_ns
 
 
 def _ended_ns(operation: Operation) -> int:

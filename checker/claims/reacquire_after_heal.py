@@ -28,7 +28,7 @@ from checker.grouping import grouped
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_stray
-from checker.operations import refused, wait_end
+from checker.operations import is_answered, refused, wait_end
 from checker.options import Options
 from checker.promises import Promises
 from checker.run_warnings import is_hung
@@ -247,8 +247,8 @@ def _counts(call: Operation) -> bool:
     return call.completion is not None and call.reason not in _STAGED and "abandon_ms" not in call.value
 
 
-def _failed(call: Operation) -> bool:
-    return call.outcome != "ok" and call.error != "not-held" and not refused(call)
+def _failed(acquire: Operation) -> bool:
+    return not is_answered(acquire)
 
 
 def _period(first: Operation, last: Operation) -> str:

@@ -64,7 +64,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
         for grant in holders.grants:
             calls = holders.calls(grant)
             answer = _first_answer(calls)
-            if answer is None or answer.completion is None:
+            if answer is None:
                 continue
             if was_leading(answer) or grant.value.get("raises"):
                 continue

@@ -173,7 +173,7 @@ class Impacts:
         heals = end if fault.healing_s is None else nanoseconds(fault.healing_s)
         touched = affected_clients.affected_by(fault)
         nodes = _servers(fault)
-        if fault.cuts and not any(name.startswith(affected_clients.CLIENT) for link in fault.cuts for name in link):
+        if not any(name.startswith(affected_clients.CLIENT) for link in fault.cuts for name in link):
             nodes = self.isolated(fault.cuts, self.leaders(start, end)) or nodes
         outage = touched is None and not traits(kind).client_facing and kind not in CLOCKS
         restarts = outage and (kind in RESTARTS or "memory" in detail)

@@ -108,7 +108,7 @@ def calls_by_grant(
     named: dict[tuple[str, Any], list[Operation]] = {}
     found: dict[int, list[Operation]] = {}
     for one in operations:
-        if one.f == "acquire" and one.outcome == "ok":
+        if one.f == "acquire":
             found[one.index] = []
             for name in _names(one.token, None if one.completion is None else one.completion.value):
                 named.setdefault(name, []).append(one)
@@ -116,7 +116,7 @@ def calls_by_grant(
     held: dict[int, list[Operation]] = {}
     for one in operations:
         stack = held.setdefault(one.process, [])
-        if one.f == "acquire" and one.outcome == "ok":
+        if one.f == "acquire":
             last[one.process] = one
             stack.append(one)
         elif one.f in functions or one.f == "release":
@@ -142,7 +142,7 @@ def reentries(operations: Sequence[Operation]) -> set[int]:
 
     Such an acquire returns a token that its thread already holds, and completes before that outer grant is released.
     """
-    grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok" and one.token is not None]
+    grants = [one for one in operations if one.f == "acquire" and one.token is not None]
     if len({one.token for one in grants}) == len(grants):
         return set()
     releases = calls_by_grant(operations, ("release",))
@@ -242,7 +242,7 @@ def is_handed_over(call: Operation) -> bool:
 
 def is_stray(call: Operation, grant: Operation, own: Sequence[Operation]) -> bool:
     """Return whether the call is a failed release by a thread other than the holder. `own` are the grant's calls."""
-    if call.f != "release" or call.outcome == "ok" or is_handed_over(call):
+    if call.f != "release" or is_handed_over(call):
         return False
     if thread_of(call) != thread_of(grant):
         return call.outcome == "fail" or call.reason is Reason.RAISED

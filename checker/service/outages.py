@@ -185,7 +185,7 @@ class Scanner:
         """Return the errors with which a history ends, if no fault explains them, and they may yet be an outage."""
         calls = [self._history.operations[place] for place, reply in replies.items() if reply is Reply.FAILED]
         errors = [call for call in calls if not refused(call) and not self._time.faults.during(call)]
-        if len(errors) < FAILURES_MIN or len(set(map(self._client, errors))) == len(errors):
+        if len(set(map(self._client, errors))) == len(errors):
             return None  # each client's stale connection fails once
         last = errors[-1]
         if self._was_retested(last):

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from checker import Applied, Event, Evidence, Options, Proposal, Verdict, check
+from checker.committed_log import EXPIRED, EXPIRED_NOTHING, RELEASED
 from checker.verdict import ClaimResult
 from tests.checker.logged import logged
 
@@ -29,12 +30,13 @@ def judged(
     fault: tuple[int, int] | None = None,
     breaks: bool = False,
     rate: float = 2,
+    target: str = "n1",
 ) -> ClaimResult:
     """Beside the log, the history has one acquire at 100 ms, which is entry 1."""
     events = [Event(0, 100 * MS, 0, "invoke", "acquire", "a", {"lease_ms": 500, "wait_ms": 0})]
     events.append(Event(1, 120 * MS, 0, "ok", "acquire", "a", {"token": 1}))
     for at, action in zip(fault or (), ("injected", "healed"), strict=False):
-        value = {"fault": "f1", "action": action, "targets": ["n1"], "evidence": "seen"}
+        value = {"fault": "f1", "action": action, "targets": [target], "evidence": "seen"}
         value |= {"breaks": ["clock_error"], "detail": {"clock": "lease", "rate": rate}} if breaks else {}
         events.append(Event(len(events), at * MS, "nemesis", "info", "clock", None, value))
     evidence = Evidence({"n1": log}, (), [Proposal(1, 1, 0)])
@@ -127,3 +129,26 @@ def test_logs_of_a_correct_service_keep_the_rules() -> None:
         one = logged(seed)
         result = check(one.events, ["agreement"], Options(evidence=one.evidence)).claims["agreement"]
         assert result.verdict is Verdict.VALID, (seed, result.findings)
+
+
+@pytest.mark.parametrize(("target", "verdict"), [("n1", Verdict.VALID), ("client-5", Verdict.INVALID)])
+def test_only_a_servers_fault_explains_a_late_expiry(target, verdict):
+    log = [FIRST, entry(2, "Expire a 1", EXPIRED, 9000)]
+    assert judged(log, late_s_max=1, fault=(200, 300), target=target).verdict is verdict
+
+
+@pytest.mark.parametrize(
+    ("command", "result"), [("Release a", RELEASED), ("Expire a 7", EXPIRED), ("Expire a 1", EXPIRED_NOTHING)]
+)
+def test_a_keys_state_is_unknown_after_a_hole_in_the_log(command, result):
+    assert judged([FIRST, entry(3, command, result, 200)]).verdict is Verdict.VALID
+
+
+@pytest.mark.parametrize(("token", "verdict"), [(1, Verdict.INVALID), (7, Verdict.VALID)])
+def test_only_the_expiry_of_another_token_may_end_nothing(token, verdict):
+    assert judged([FIRST, entry(2, f"Expire a {token}", EXPIRED_NOTHING, 900)]).verdict is verdict
+
+
+def test_a_slow_clock_that_is_never_put_right_ends_no_lease_early():
+    log = [FIRST, entry(2, "Expire a 1", EXPIRED, 300)]
+    assert judged(log, fault=(200,), breaks=True, rate=0.5).verdict is Verdict.INVALID

@@ -8,6 +8,9 @@ Statements are separated by `;`. Times are in seconds: `2`, a period `2-5`, an o
     5-9 pause n2,n3                 a fault and its detail; a partition isolates its targets, or has `cuts=n1~n2,c1>n3`
     0 leader n2; 7-9 busy n1        other events; also `final`, `entry`, `witness`, and any other by its name
 
+A call's fields go into its invocation, and `reply.NAME` into its completion. A `bare` grant has no handle, and `of=1`
+names client 1's grant. `key=fresh` is a new key each time. A fault may have the times `injected` and `heals`.
+
 `{this|that}` makes a pair. A table has one in each line, as `name: text`. Its test must hold for `this` only.
 """
 
@@ -143,6 +146,7 @@ class Run:
         self._lines.append((time, NEMESIS, "info", name, key, value, None, node))
 
     def _add_fault(self, start, end, kind, targets, detail):
+        injected = ns(detail.pop("injected")) if "injected" in detail else start
         heals = ns(detail.pop("heals")) if "heals" in detail else end
         value = {
             "fault": f"f{len(self._lines)}",
@@ -160,7 +164,7 @@ class Run:
         if "jump" in detail:
             detail.update(clock=detail.get("clock", "wall"), jump=ns(detail["jump"]))
         verified = "skipped" if detail.pop("skipped", False) else "injected"
-        for time, action in ((start, "inject"), (start, verified), (heals, "heal"), (end, "healed")):
+        for time, action in ((start, "inject"), (injected, verified), (heals, "heal"), (end, "healed")):
             if time is not None:
                 self._note(time, kind, {**value, "action": action})
 
@@ -175,6 +179,10 @@ class Run:
             fields.setdefault("wait_ms", round(fields.pop("wait", 0) * 1000))
         if call in ("inspect", "read") or (call == "acquire" and "token" in fields):
             reply["token"] = fields.pop("token", None)
+        if fields.pop("bare", False):
+            reply["bare"] = True
+        if call in ("read", "write"):
+            fields["data"] = reply["data"] = "x"
         type, error = OUTCOMES[outcome]
         self._lines.append((start, client, "invoke", call, key, {**fields, "marked": "*" in caller}, None, node))
         if end is not None:
@@ -193,7 +201,7 @@ class Run:
             if "wrote" in value:
                 self._writes[index] = Writes(*map(ns, value["wrote"]), to_lock=value.get("to_lock", False))
             if (call, type) == ("acquire", "ok"):
-                grants[client, key] = {"grant": index, **value}
+                grants[client, key] = value if value.pop("bare", False) else {"grant": index, **value}
                 value = grants[client, key]
             elif type == "invoke" and call in ("release", "renew", "lost", "write"):
                 value = {**grants.get((value.pop("of", client), key), {}), **value}

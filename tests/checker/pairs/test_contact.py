@@ -65,6 +65,7 @@ def test_it_still_reaches_that_server(run):
     a denial is no failure: 3..9/1 c1 release {timeout|not-held} took=0.9
     nor is a cancelled call: 3..9/1 c4 acquire {timeout|cancelled} took=0.9
     nor an open one: 3-4 c4 acquire timeout; 4.5-{4.6|} c7 acquire timeout; 5-6 c4 acquire timeout
+    a waiter that went on after a grant: 3-9 c4 acquire raised wait={0|9}; 7.5 c7 acquire
     a waiter that a kill has ended: 3-9 c4 acquire raised wait=9; 8.5-10 {pause|kill} n3
     but not an earlier kill: 3-9 c4 acquire raised wait=9; {7.5|8.5}-10 kill n3
 """,

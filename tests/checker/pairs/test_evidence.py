@@ -103,7 +103,8 @@ WITNESSED = "5..5.5/0.5 witness acquire refused; 6 c1 release; 6.2 witness acqui
     f"""
     a renewal does not disturb it: {REFUSED}; {FREED}; 5.8 c1 {{renew|acquire}}
     nor does an unsent acquire: {REFUSED}; {FREED}; 5.8 c3 acquire {{unsent|timeout}}
-    a witness has released: {WITNESSED}; 2 witness release ok; 3 witness acquire ok; 4 witness {{release ok|acquire refused}}
+    a witness has released: {WITNESSED}; 2 witness release ok; 3 witness acquire ok;
+        4 witness {{release ok|acquire refused}}
     a rival's release was answered: {REFUSED}; {FREED}; 3 c3 acquire; 4 c3 release {{not-held|timeout}}
     a stray release leaves no orphan: {REFUSED}; {FREED}; 3 c3 {{release|acquire}} timeout
     but may be what freed the key: {REFUSED}; {FREED}; {{3|5.8}} c3 release timeout
@@ -112,8 +113,10 @@ WITNESSED = "5..5.5/0.5 witness acquire refused; 6 c1 release; 6.2 witness acqui
     the grant follows the release: {REFUSED}; 6-{{6.1|6.3}} c1 release; 6.2 c2 acquire
     no refusal follows the next release: {REFUSED}; {FREED}; 7 {{c3 acquire held|c2 release}}; 8 c3 acquire held
     no contender begins during a refusal: {REFUSED}; {FREED}; {{5.6|5.505}} c3 acquire held
+    the rival has released before the refusals: {REFUSED}; {FREED}; 3 c3 acquire; {{4|6.5}} c3 release;
+        6.4 c2 release
     a known node: {REFUSED} node=null; {FREED} node=null; {{|4-9 pause n3}}
-    that has granted another lock: {REFUSED}; {FREED}; 2-9 stall n2; 4 c5 {{acquire|release}} key=b
+    that has granted another lock: {REFUSED}; {FREED}; 2-9 stall n2; 4 c5 acquire {{ok|held}} key=b
 """,
 )
 def test_a_grant_has_a_firm_proof(run):

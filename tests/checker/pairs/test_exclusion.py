@@ -3,8 +3,8 @@
 from unittest import mock
 
 from checker import ClaimResult, Verdict
-from checker.claims import mutual_exclusion
-from checker.lock import overlaps, precedence
+from checker.claims import leases, mutual_exclusion
+from checker.lock import cross_grant_constraints, overlaps, precedence, tokenless_exclusion
 from checker.lock.token_order_exclusion import Undecided
 from tests.checker.pairs.notation import pairs
 
@@ -60,3 +60,54 @@ def test_exempt_overlaps_are_searched(run):
     with mock.patch.object(run.exemptions, "may_apply", return_value=False) as may_apply:
         mutual_exclusion.with_exemptions(run.history, run.exemptions, lambda _: ClaimResult(Verdict.VALID), None)
     return may_apply.called
+
+
+@pairs(
+    EXCLUSION,
+    """
+    a late reply, unless its lease can have come first: 1-20 c1 acquire lease={8|1}; 5 c2 acquire lease=60
+    a reader beside a writer: checks=[read-write] shared=true; 1 c1 acquire {|shared=true}; 2 c2 acquire shared=true
+    one token for two keys: checks=[linearizable] tokens=all-keys; 1 c1 acquire token=1; 2 c2 acquire token={1|2} key=b
+    a gap in consecutive tokens: checks=[linearizable] tokens=all-keys tokens_dense=true; 1 c1 acquire token=1;
+        2 c2 acquire token={3|2} key=b
+    unless an unknown acquire fills it: checks=[linearizable] tokens=per-key tokens_dense=true; 1 c1 acquire token=1;
+        {5|2} c3 acquire timeout; 3 c2 acquire token=3
+""",
+)
+def test_no_order_fits_the_grants(run):
+    return run.results.violated
+
+
+@pairs(f"{EXCLUSION}; 1-20 c1 acquire lease=1; 5 c2 acquire lease=60", "without a definite overlap: {|6 c3 acquire}")
+def test_too_many_orders_leave_it_undecided(run):
+    with mock.patch.object(tokenless_exclusion, "STATES_MAX", 0):
+        return run.results.verdict is Verdict.UNKNOWN
+
+
+@pairs(
+    "tokens=all-keys; 1 c1 acquire token=1",
+    """
+    for leases: checks=[leases]; {|2 c1 release; 3 c1 release}
+    for several keys: checks=[linearizable]; 20 c2 acquire token=2 key={b|a}
+    unless one has a violation: checks=[linearizable]; 20 c2 acquire token=2 key=b; {|2 c1 release; 3 c1 release}
+""",
+)
+def test_too_many_cases_leave_it_undecided(run):
+    gives_up = mock.Mock(return_value=cross_grant_constraints.Undecided(9))
+    with (
+        mock.patch.object(leases, "decide_timed", gives_up),
+        mock.patch.object(cross_grant_constraints, "decide", gives_up),
+    ):
+        return run.results.verdict is Verdict.UNKNOWN
+
+
+@pairs(
+    "checks=[linearizable] tokens=per-key",
+    """
+    a refusal: 1 c1 acquire {held|failed}
+    a definite one: 1 c1 acquire {held|timeout} error=held
+    of the lock: 1 c1 {inspect|read}
+""",
+)
+def test_a_call_counts_for_linearizability(run):
+    return run.results.claims["linearizable"].judged

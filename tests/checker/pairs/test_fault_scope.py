@@ -173,6 +173,8 @@ def test_a_grant_does_not_end_the_trouble(run):
     a lease of known length: 1 c1* acquire lease={4|null}; 2-30 client-pause c1
     a delay adds its own length: 1 c1* acquire; 2-30 client-pause c1; 0-40 delay cuts=c1~n1 delay={100|9000}
     a degraded server may take any time: 1 c1* acquire; 2-30 client-pause c1; 0-40 throttle {n3|n1}
+    a held request arrives: 1 c1* acquire; 2-30 client-pause c1; 1.5-{5|25} hold-request c1
+    if it was sent: 1 c1* acquire; 2-30 client-pause c1; {3|1.5}-25 hold-request c1
     no balancer: 1 c1* acquire; 2-30 partition c1; {|0 entry lb:1}
     its own requests are cut: 1 c1* acquire; 2-30 partition cuts=c1>n1,c1>n2,{c1|c2}>n3
 """,

@@ -133,3 +133,8 @@ def test_a_failover_may_take_the_whole_fault(run):
 )
 def test_a_fault_threatens_leases_only_at_its_ends(run):
     return len(run.exemptions.tolerated.transitions(run.faults[0], run.faults[0].end)) == 2
+
+
+@pairs("0 leader n2; 2-9 clock n3 jump=0.1", "unless it is ignored: {|clock=monotonic}")
+def test_a_slight_shift_moves_an_expiry(run):
+    return run.exemptions.tolerated.slight_shifts_ns(run.faults)
