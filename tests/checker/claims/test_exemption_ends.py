@@ -13,26 +13,20 @@ from checker.faults.known_limits import FAILOVER, RESTART_POLICY, SERVER_CLOCK
 from checker.faults.threats import OTHER_CLOCK
 from checker.promises import EVERYTHING
 from checker.verifier.mutual_exclusion import verify
-from tests.checker import script
 from tests.checker.claims.timed_lines import (
     LEADER,
+    RAISES,
     USED,
     acquire,
     apart,
     attempts,
     elected,
+    events,
     fault,
     jump,
     outcome,
     release,
 )
-
-RAISES = "info raised ConnectionError: refused"
-
-
-def events(lines):
-    lines = sorted([(0, 'nemesis phase {"name": "main", "clients": 5}'), *lines], key=lambda line: line[0])
-    return script.events("".join(f"@ {at}\n{line}\n" for at, line in lines))
 
 
 def check(claim, lines, options=None, **promises):

@@ -5,8 +5,7 @@ import pytest
 import checker
 from checker import Options, Promises
 from checker.promises import EVERYTHING
-from tests.checker.claims.test_exemption_ends import events
-from tests.checker.claims.timed_lines import LEADER, acquire, attempts, elected, fault, release
+from tests.checker.claims.timed_lines import LEADER, acquire, attempts, elected, events, fault, release
 
 SESSION = {"lease": "session", "session_timeout_s": 4}
 RENEWED, FIXED = {"lease": "renewed"}, {"lease": "ends"}

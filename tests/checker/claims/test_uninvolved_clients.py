@@ -9,8 +9,7 @@ import checker
 from checker import Options, Promises
 from checker.promises import EVERYTHING
 from checker.verifier import ghost_locks
-from tests.checker.claims.test_exemption_ends import RAISES, events
-from tests.checker.claims.timed_lines import USED, acquire, attempts, fault, final, release
+from tests.checker.claims.timed_lines import RAISES, USED, acquire, attempts, events, fault, final, release
 from tests.checker.samples import sizes
 from tests.checker.simulated_locks import PERMANENT, Simulation
 from tests.checker.uninvolved_client import FAULTS, violations, with_fault

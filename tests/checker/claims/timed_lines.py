@@ -10,6 +10,12 @@ from tests.checker import script
 LEADER = (0, 'nemesis leader {"node": "n2", "term": 1}')
 SESSION = {"lease": "session", "survives": EVERYTHING}
 RENEWED = {"lease": "renewed", "survives": EVERYTHING}
+RAISES = "info raised ConnectionError: refused"
+
+
+def events(lines):
+    lines = sorted([(0, 'nemesis phase {"name": "main", "clients": 5}'), *lines], key=lambda line: line[0])
+    return script.events("".join(f"@ {at}\n{line}\n" for at, line in lines))
 
 
 def fault(kind, targets, start, end, **detail):

@@ -24,7 +24,7 @@ def owed(run):
     unless no client is served: 0 leader n2; 5-60 pause n3; connects_to=any {|across_keys=true}
     or each asks all servers: 5-60 pause n3; connects_to=any; {0 leader n2|fails_over=false}
     or the fault is an ignored clock: 0 leader n2; 5-60 clock n3 jump=0.1; connects_to=any {|clock=monotonic}
-    a quorum that shrinks: 0 leader n1; 1-3 kill n3; 2-60 kill n2; {quorum=shrinks|}
+    a quorum that shrinks: 0 leader n1; 1-1.5 kill n3; 2-60 kill n2; {quorum=shrinks|}
     a rival's open connection: 1 c2 acquire; 5-60 {client-pause|client-kill} c2
     not its clock: 1 c2 acquire; 5-60 {client-pause|client-clock} c2
 """,
