@@ -48,7 +48,7 @@ def with_fault(events, options, fault, start, end):
 
 
 def _among_one_more(event, clients):
-    if event.process != NEMESIS:
+    if isinstance(event.process, int):
         return replace(event, process=event.process + event.process // clients)
     if event.f == "phase" and "clients" in event.value:
         return replace(event, value={**event.value, "clients": clients + 1})
