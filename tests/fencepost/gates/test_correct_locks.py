@@ -20,7 +20,8 @@ LOCKS = {"etcd": "etcd-lock", "zookeeper": "recipe_lock:RecipeLock"}
 @pytest.mark.parametrize("seed", range(1, 6))
 @pytest.mark.parametrize("system", [pytest.param(name, marks=needs(missing(systems.create(name)))) for name in LOCKS])
 def test_a_correct_lock_passes_the_starter_scenario(system, seed, tmp_path):
-    shutil.copy(ROOT / "bench/releases/zookeeper/recipe_lock.py", tmp_path)
+    for name in ("recipe_lock.py", "compose.yaml"):
+        shutil.copy(ROOT / "bench/releases/zookeeper" / name, tmp_path)
     fencepost("new", "scenario", "starter", "--adapter", LOCKS[system], cwd=tmp_path)
     with (tmp_path / "starter.yaml").open("a") as starter:
         starter.write(f"nodes: 3\nplace: local\nseed: {seed}\n")
