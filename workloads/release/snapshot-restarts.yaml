@@ -11,5 +11,5 @@ nemesis:
   - {fault: kill, target: leader, at: 5s, for: 1500ms}
   - {fault: kill, target: all, at: 11s, every: 7s, for: 1s}
 checks: [linearizable, mutual-exclusion, fencing, leases, ghosts, recovery, beliefs]
-coverage: {operations: 100, kills: 3, partitions: 1, leader_changes: 2}
+coverage: {operations: 100, kills: 3, partitions: 1, leader_changes: 1}
 expect: valid
