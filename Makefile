@@ -27,10 +27,10 @@ test-fast: .venv/development
 # The property tests with a fresh seed, or with SEED. The other targets always use the seed in pyproject.toml.
 test-properties: .venv/development
 	@seed=$(or $(SEED),$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')); echo "seed $$seed"; \
-	$(BIN)/python -m pytest -q -m "hypothesis and not slow" --hypothesis-seed=$$seed \
+	$(BIN)/python -m pytest -q -m "hypothesis and not slow" --hypothesis-profile=fencepost --hypothesis-seed=$$seed \
 	  $$(grep -rlE --include='test_*.py' '^from hypothesis' tests | sort) || \
 	  { echo "Repeat all with: make test-properties SEED=$$seed"; \
-	    echo "Repeat one with: $(BIN)/python -m pytest --hypothesis-seed=$$seed FILE::TEST"; exit 1; }
+	    echo "Repeat one with: $(BIN)/python -m pytest --hypothesis-profile=fencepost --hypothesis-seed=$$seed FILE::TEST"; exit 1; }
 
 # Rewrites tests/decisions.txt, for all recordings or those in NAMES.
 decisions: .venv/development

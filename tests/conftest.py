@@ -26,7 +26,9 @@ pytest.register_assert_rewrite("tests.checker", "tests.cluster", "tests.fencepos
 settings.register_profile(
     "fencepost", deadline=None, suppress_health_check=[HealthCheck.too_slow], database=None, derandomize=False
 )
-settings.load_profile("fencepost")
+# With the fixed seed, every run repeats the same examples. `make test-properties` draws new ones, and twice as many.
+settings.register_profile("repeated", settings.get_profile("fencepost"), max_examples=50)
+settings.load_profile("repeated")
 # Hypothesis also draws the literals of the modules that are imported so far, which depend on a worker's earlier tests.
 # It has no setting against that. Its oldest supported releases draw none.
 with contextlib.suppress(ImportError):

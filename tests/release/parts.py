@@ -38,12 +38,12 @@ COMMANDS = Part("commands")
 NEWEST = Part("newest")
 OTHERS = Part("others", workers=3, one_in=50)
 
-#: The parts of a stage run in parallel. The tests of servers and places wait patiently, so they can share both cores
-#: with computation. A lock test or a scenario has no verdict if it lacks CPU.
+#: The parts of a stage run in parallel. The quick tests and those of servers and places wait patiently, so they can
+#: share both cores with computation. A lock test or a scenario has no verdict if it lacks CPU.
 STAGES = (
     (SMOKE, LINT),
-    (QUICK,),
-    (SERVERS, RECORDINGS, RULES),
+    (QUICK, RECORDINGS),
+    (SERVERS, RULES),
     (PLACES, MATRICES),
     (LOCKS,),
     (TUTORIALS, COMMANDS),

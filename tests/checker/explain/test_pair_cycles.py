@@ -30,6 +30,7 @@ def _needs_more(finding: checker.Finding) -> bool:
     return finding.data.get("together") or len(finding.data["operations"]) > 2 or one >= other
 
 
+@pytest.mark.slow
 def test_every_finding_has_a_cycle_that_holds() -> None:
     found: dict[tuple[str, str], int] = {}
     for number in range(SAMPLE):

@@ -60,6 +60,7 @@ def test_two_grants_in_the_wrong_order_are_a_cycle() -> None:
     assert [edge["after"] for edge in cycle] == ["enter 2", "end of [0]", "invoke of [2]", "enter 1"]
 
 
+@pytest.mark.slow
 @sizes(50, SAMPLE)
 def test_many_keys_agree_with_the_exhaustive_search(histories: int) -> None:
     verdicts = [0, 0]

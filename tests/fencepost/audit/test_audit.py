@@ -137,6 +137,7 @@ def test_only_paths_in_the_home_directory_change_and_never_the_tested_code(tmp_p
     assert (run / "code/adapter.py").read_text() == f"# {home}"
 
 
+@pytest.mark.slow
 def test_an_audit_is_whole_until_a_byte_changes(audits):
     assert fencepost("audit", "verify", audits / "good").stdout.endswith("intact, signed\n")
     for path in sorted((audits / "good").rglob("*")):

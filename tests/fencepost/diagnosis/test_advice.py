@@ -9,7 +9,6 @@ from fencepost.campaigns.locktest.pages.bug_entries import entry_of
 from fencepost.results.diagnosis import culprit, mistakes, observations
 from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused
 from tests.fencepost.locktest.replay import replayed
-from tests.sampling import first_quick
 
 EXCLUSION = "mutual-exclusion"
 SURVIVES = ("restart", "failover", "minority")
@@ -42,11 +41,13 @@ def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(result_of):
     assert all(part.id in entry_of(twice).text() for part in twice.also)
 
 
+@pytest.mark.slow
 def test_creating_a_file_is_no_check(result_of):
     (failure,) = result_of("filelock_551-empty").failures
     assert failure.mistake.name == "an empty lock file"
 
 
+@pytest.mark.slow
 def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(result_of):
     (failure,) = (one for one in result_of("forked-flock").failures if "fork-exit" in one.cases)
     assert failure.source.frames[0].function == "_release"
@@ -63,28 +64,26 @@ def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
     assert all("503" in str(entry_of(outage, tmp_path).steps) for outage in outages)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "word"),
-    first_quick(
-        [
-            ("LostWakeup", "subscribing"),
-            ("walrus_110", "expiry"),
-            ("CrossesReplies", "connection"),
-            ("SetThenExpire", "expiry"),
-            ("GivesUpAGrant", "undo"),
-            ("WatchdogDies", "renewal"),
-            ("EntersAfterTenSeconds", "refuses"),
-            ("filelock_640", "cancelled"),
-            ("round1-lock06", "check again"),
-            ("round2-lock08", "connection"),
-            ("round2-lock16", "reply to each renewal"),
-            ("round2-lock20", "durably"),
-            ("redis_py_489", "several holders share"),
-            ("round2-lock12", "limit of 0"),
-            ("round2-lock13", "new owner"),
-        ],
-        3,
-    ),
+    [
+        ("LostWakeup", "subscribing"),
+        ("walrus_110", "expiry"),
+        ("CrossesReplies", "connection"),
+        ("SetThenExpire", "expiry"),
+        ("GivesUpAGrant", "undo"),
+        ("WatchdogDies", "renewal"),
+        ("EntersAfterTenSeconds", "refuses"),
+        ("filelock_640", "cancelled"),
+        ("round1-lock06", "check again"),
+        ("round2-lock08", "connection"),
+        ("round2-lock16", "reply to each renewal"),
+        ("round2-lock20", "durably"),
+        ("redis_py_489", "several holders share"),
+        ("round2-lock12", "limit of 0"),
+        ("round2-lock13", "new owner"),
+    ],
 )
 def test_a_hint_comes_with_its_evidence(name, word, result_of):
     result = result_of(name)
@@ -93,20 +92,18 @@ def test_a_hint_comes_with_its_evidence(name, word, result_of):
     assert entry.steps
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
-    first_quick(
-        [
-            "round2-lock03",
-            "FreesNextSession",
-            "ComparesClients",
-            "racy-free",
-            "round2-lock05",
-            pytest.param("kubernetes", marks=pytest.mark.slow),
-            "crashing",
-        ],
-        1,
-    ),
+    [
+        "round2-lock03",
+        "FreesNextSession",
+        "ComparesClients",
+        "racy-free",
+        "round2-lock05",
+        pytest.param("kubernetes", marks=pytest.mark.slow),
+        "crashing",
+    ],
 )
 def test_without_evidence_there_is_no_advice(name, result_of):
     entry = entry_of(result_of(name).failures[0])

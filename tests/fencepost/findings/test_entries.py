@@ -71,6 +71,7 @@ def test_every_report_has_the_line_the_cause_and_the_fix(any_owner, tmp_path):
     assert str(tmp_path / "findings" / finding.id / "issue.md") in explained
 
 
+@pytest.mark.slow
 def test_the_suggested_explain_names_a_store_that_is_not_the_default(result_of):
     result = result_of("any-owner")
     for store, options in (("store", []), ("my runs", ["--store", "my runs"])):
@@ -114,6 +115,7 @@ def test_without_that_run_it_still_has_its_calls(tmp_path):
     assert not LockTestSpec(**yaml.safe_load(stored.repro.read_text())["test"]).selects("combined.acquire.retry")
 
 
+@pytest.mark.slow
 def test_an_unnoticed_loss_is_one_bug_at_the_holder_s_check(result_of):
     failures = result_of("no-deadline").failures
     found = [(one.mistake.name, one.source and one.source.frames[0].function, len(one.parts)) for one in failures]

@@ -282,6 +282,7 @@ def test_a_signal_that_came_before_the_first_trial_ends_the_reduction(tmp_path):
     assert (reduction.signal, reduction.runs) == ("SIGINT", 0)
 
 
+@pytest.mark.slow
 def test_a_story_is_its_own_first_draft_and_is_shortened_even_if_no_retelling_fails(tmp_path):
     (tmp_path / "s.yaml").write_text(STORY)
     plan, said = load(tmp_path / "s.yaml"), []

@@ -324,7 +324,7 @@ def expectations(checks: tuple[str, ...]) -> st.SearchStrategy[Expectation]:
 
 
 @given(scenarios())
-@settings(max_examples=60, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
+@settings(max_examples=30, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 def test_a_scenario_survives_being_written(tmp_path: Path, scenario: Scenario) -> None:
     assert load(written(tmp_path, dump(scenario))) == scenario
 

@@ -52,6 +52,7 @@ def only_finding(tmp_path):
     return finding
 
 
+@pytest.mark.slow
 def test_a_renamed_scenario_keeps_its_finding_and_another_suite_lists_it(night, tmp_path):
     night(RACE)
     assert night(MISSED.replace("for: 1s", "for: 500ms"), name="other") == (0,)

@@ -65,6 +65,7 @@ def states(team):
     return {finding.own_step or finding.signature.claim: finding.state for finding in team.findings}
 
 
+@pytest.mark.slow
 def test_a_deterministic_bug_is_fixed_in_its_first_clean_night_each_time(team):
     ours = team(queue=QUEUE)
     for _ in range(2):

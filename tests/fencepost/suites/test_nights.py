@@ -32,6 +32,7 @@ def night(tmp_path):
     return run
 
 
+@pytest.mark.slow
 def test_a_mutant_that_is_swapped_for_another_is_news_and_the_first_is_not_gone_yet(night, tmp_path):
     def states():
         return {finding.signature.claim: finding.state for finding in storage.load(tmp_path / "store" / "findings")}
@@ -77,6 +78,7 @@ def test_a_finding_whose_replay_is_damaged_is_an_error_and_not_fixed(night, tmp_
     assert (code, summary["findings"][0]["state"]) == (Exit.BAD_INPUT, "not seen")
 
 
+@pytest.mark.slow
 def test_a_finding_that_is_accepted_is_no_news_on_any_machine(night, tmp_path):
     night(load=f"mutant: every-node-grants\n{CALM}")
     [found] = storage.load(tmp_path / "store" / "findings")
@@ -103,6 +105,7 @@ def test_a_suite_that_misses_a_planted_bug_is_not_trustworthy(night):
     assert (code, reason.endswith(": planted"), reason in " ".join(said.split())) == (Exit.UNKNOWN, True, True)
 
 
+@pytest.mark.slow
 def test_the_morning_after(night, tmp_path, monkeypatch):
     """Two nights are compared, the report is opened, and what shows nothing is cleared away."""
     before, store = tmp_path / "before", tmp_path / "store"

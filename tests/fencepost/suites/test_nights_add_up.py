@@ -112,6 +112,7 @@ def names(test):
     return {case.name for case in test.cases}
 
 
+@pytest.mark.slow
 def test_short_nights_together_run_every_case(tmp_path, monkeypatch):
     whole = scheduled(tmp_path / "whole", LockTestSpec(only=ONLY), monkeypatch)
     nights = []

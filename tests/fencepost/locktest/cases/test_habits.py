@@ -14,7 +14,6 @@ from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
 from tests.fencepost.locktest.replay import replayed
-from tests.sampling import first_quick
 from workloads import script_thread_mapping
 
 OLD_CLIENT = "server-restart-old-client"
@@ -32,7 +31,8 @@ def states(result):
     return {case.name: case.state for case in result.cases}
 
 
-@pytest.mark.parametrize("name", first_quick(BUGS, 4))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", BUGS)
 def test_no_habit_hides_a_bug(name, result_of):
     case, claim = BUGS[name]
     result = result_of(name)
@@ -46,6 +46,7 @@ def test_a_correct_lock_with_a_small_pool_holds(tmp_path):
     assert (result.exit_code, {states(result)[case] for case in cases}) == (0, {"held"})
 
 
+@pytest.mark.slow
 def test_reuse_is_not_tested_only_if_the_adapter_builds_a_new_object_each_time(result_of, tmp_path):
     result = replayed("Pooled", tmp_path, only=("reuse",))
     assert (states(result)["reuse"], len(result.not_tested)) == ("not exercised", 1)
@@ -53,6 +54,7 @@ def test_reuse_is_not_tested_only_if_the_adapter_builds_a_new_object_each_time(r
     assert not result_of("GrowingLease").not_tested  # it returns only names and numbers
 
 
+@pytest.mark.slow
 def test_a_holder_that_declares_its_exit_passes(result_of):
     result = result_of("FailStop")
     (limit,) = (limit for limit in result.limits if limit.claims == ("crashes",))

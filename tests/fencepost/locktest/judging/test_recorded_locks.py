@@ -3,7 +3,8 @@
 import pytest
 
 from tests.fencepost.locktest.recorded_locks import BROKEN, LOCKS
-from tests.sampling import first_quick
+
+pytestmark = pytest.mark.slow
 
 EXCLUSION = "mutual-exclusion"
 #: By recording: the claims of its failures.
@@ -57,7 +58,7 @@ CORRECT = {
 }
 
 
-@pytest.mark.parametrize("name", first_quick([name for name in BROKEN if name in LOCKS], 3))
+@pytest.mark.parametrize("name", [name for name in BROKEN if name in LOCKS])
 def test_a_planted_bug_is_found_at_its_request(name, result_of):
     result = result_of(name)
     *others, failure = result.failures
@@ -65,14 +66,14 @@ def test_a_planted_bug_is_found_at_its_request(name, result_of):
     assert len(others) <= (name == "LostWakeup")  # it has two bugs
 
 
-@pytest.mark.parametrize("name", first_quick(BUGS, 4))
+@pytest.mark.parametrize("name", BUGS)
 def test_a_subtle_bug_is_found(name, result_of):
     result = result_of(name)
     assert result.exit_code == 1, result.summary
     assert BUGS[name] & {failure.claim for failure in result.failures}, result.failures
 
 
-@pytest.mark.parametrize("name", first_quick(CORRECT, 3))
+@pytest.mark.parametrize("name", CORRECT)
 def test_a_correct_lock_holds(name, result_of):
     result = result_of(name)
     assert (result.exit_code, {case.state for case in result.cases if CORRECT[name] in case.name}) == (0, {"held"})
@@ -83,7 +84,6 @@ def test_a_deadlock_without_faults_is_not_filed_under_a_lost_request(result_of):
     assert entries == {("contend-waiting",), ("refused.delete.drop-request",)}
 
 
-@pytest.mark.slow
 def test_a_deadlock_of_two_waiters_shows_in_the_one_order_that_has_it(result_of):
     result = result_of("kazoo_649-queue")
     assert [failure.cases for failure in result.failures] == [("sequence.0acq-0qrw",)]
@@ -99,16 +99,13 @@ def test_two_threads_with_one_session_are_prominent(result_of):
 
 @pytest.mark.parametrize(
     ("name", "claim", "request_", "function", "mistake"),
-    first_quick(
-        [
-            ("GetThenExpire", EXCLUSION, "PEXPIRE in renew", "renew", "check then act"),
-            ("ContenderCapsExpiry", EXCLUSION, "PEXPIRE in a contended acquire", "attempt", "check then act"),
-            ("ReleasesUnguarded", EXCLUSION, "unlink KEY in release", "release", "check then act"),
-            ("ChecksPath", EXCLUSION, "flock KEY in acquire", "release", "a deleted lock file"),
-            ("soft-state-file", "timely", "write KEY.state in acquire", "_poll_until_acquired", None),
-        ],
-        4,
-    ),
+    [
+        ("GetThenExpire", EXCLUSION, "PEXPIRE in renew", "renew", "check then act"),
+        ("ContenderCapsExpiry", EXCLUSION, "PEXPIRE in a contended acquire", "attempt", "check then act"),
+        ("ReleasesUnguarded", EXCLUSION, "unlink KEY in release", "release", "check then act"),
+        ("ChecksPath", EXCLUSION, "flock KEY in acquire", "release", "a deleted lock file"),
+        ("soft-state-file", "timely", "write KEY.state in acquire", "_poll_until_acquired", None),
+    ],
 )
 def test_a_race_is_named_with_its_request_and_line(name, claim, request_, function, mistake, result_of):
     (one,) = (one for one in result_of(name).failures if one.request)
@@ -118,14 +115,11 @@ def test_a_race_is_named_with_its_request_and_line(name, claim, request_, functi
 
 @pytest.mark.parametrize(
     ("name", "case", "call"),
-    first_quick(
-        [
-            ("FreesNextHolder", "release", "release"),
-            ("RenewalKeepsDelay", "renew", "renew"),
-            ("ComparesClients", "reacquire", "release"),
-        ],
-        1,
-    ),
+    [
+        ("FreesNextHolder", "release", "release"),
+        ("RenewalKeepsDelay", "renew", "renew"),
+        ("ComparesClients", "reacquire", "release"),
+    ],
 )
 def test_a_stale_expiry_is_found_and_no_call_on_another_lock_is_blamed(name, case, call, result_of):
     (failure,) = result_of(name).failures
@@ -133,7 +127,7 @@ def test_a_stale_expiry_is_found_and_no_call_on_another_lock_is_blamed(name, cas
     assert f"client 0's {call} had succeeded" in failure.seen
 
 
-@pytest.mark.parametrize(("name", "early"), first_quick([("WatchdogOverwrites", "held"), ("Overwrites", "broken")], 1))
+@pytest.mark.parametrize(("name", "early"), [("WatchdogOverwrites", "held"), ("Overwrites", "broken")])
 def test_a_renewal_is_also_delayed_when_no_retry_can_save_the_lock(name, early, result_of):
     result = result_of(name)
     states = {case.name.partition(".")[2]: case.state for case in result.cases}
@@ -141,7 +135,6 @@ def test_a_renewal_is_also_delayed_when_no_retry_can_save_the_lock(name, early, 
     assert result.failures[0].source.frames[0].function == "renew"
 
 
-@pytest.mark.slow
 def test_a_correct_watchdog_may_lose_its_lock_to_a_late_renewal(result_of):
     result = result_of("retried-watchdog")
     assert (result.exit_code, [case.state for case in result.cases if "hold-late" in case.name]) == (
@@ -155,7 +148,6 @@ def test_a_late_renewal_is_seen_to_cut_and_to_stretch_a_lease(result_of):
     assert broken == {"longer-lease", "shorter-lease"}
 
 
-@pytest.mark.slow
 def test_only_a_leftover_from_another_host_blocks_filelock(result_of):
     states = {one.name: one.state for one in result_of("soft-state-file").cases}
     assert [states[f"acquire.write-KEY-state.{fault}"] for fault in ("kill", "kill-elsewhere")] == ["held", "broken"]
@@ -179,7 +171,6 @@ def test_only_a_gateways_page_ends_a_campaign_that_parses_errors(result_of):
     assert "JSONDecodeError" in failure.mistake.seen
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("name", "counts"), [("dbmutex", ["2"]), ("CorrectWatchdog", [])])
 def test_one_note_counts_the_contradicted_answers_of_all_cases(name, counts, result_of):
     notes = (note for note in result_of(name).notes if "answers: definite" in note)

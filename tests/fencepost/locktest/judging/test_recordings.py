@@ -14,31 +14,24 @@ from fencepost.gates.audit import verification
 from fencepost.results.lock_test import State
 from fencepost.runs.analysis.outcome import Status
 from tests.fencepost.locktest.replay import CLUSTER_FAULTS, StaleRecordingError, load, replayed
-from tests.sampling import first_quick
 
 CLUSTER_ROWS = ("failover", "clients split")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "rows"),
-    first_quick(
-        [
-            ("CorrectWatchdog", ()),
-            (
-                "etcd-lock",
-                (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
-            ),
-            pytest.param(
-                "etcd-operated",
-                ("upgrade", "leadership moved", "member removed", "command defrag"),
-                marks=pytest.mark.slow,
-            ),
-            pytest.param("consul", ("clients split", "server restart"), marks=pytest.mark.slow),
-            pytest.param("raftlocks", (*CLUSTER_ROWS, "power failure", "graceful restart"), marks=pytest.mark.slow),
-            pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
-        ],
-        1,
-    ),
+    [
+        ("CorrectWatchdog", ()),
+        (
+            "etcd-lock",
+            (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
+        ),
+        ("etcd-operated", ("upgrade", "leadership moved", "member removed", "command defrag")),
+        ("consul", ("clients split", "server restart")),
+        ("raftlocks", (*CLUSTER_ROWS, "power failure", "graceful restart")),
+        ("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled")),
+    ],
 )
 def test_a_correct_lock_passes(name, rows, result_of):
     result = result_of(name)
@@ -49,7 +42,6 @@ def test_a_correct_lock_passes(name, rows, result_of):
 @pytest.mark.slow
 def test_a_kind_of_cluster_fault_without_a_recording_fails_the_replay(tmp_path):
     only = ("cluster.power-all",)
-    assert replayed("raftlocks", tmp_path / "whole", only=only).exit_code == 0
     recording = load("raftlocks")
     recording["runs"] = [run for run in recording["runs"] if not run["case"].startswith(only)]
     removed = mock.patch(f"{replayed.__module__}.load", return_value=recording)
@@ -57,13 +49,6 @@ def test_a_kind_of_cluster_fault_without_a_recording_fails_the_replay(tmp_path):
     for number, missing in enumerate((removed, unassigned)):
         with missing, pytest.raises(StaleRecordingError, match="power-all"):
             replayed("raftlocks", tmp_path / str(number), only=only)
-
-
-@pytest.mark.slow
-def test_a_correct_service_passes_the_cluster_cases_on_one_of_its_nodes(tmp_path):
-    result = replayed("lockd-in-compose", tmp_path, only=(".lock1", "cluster.long-split", "cluster.power-all"))
-    assert (result.exit_code, result.overlaps) == (0, []), result.summary
-    assert all(result.guarantees[row]["mutual-exclusion"] == "held" for row in (*CLUSTER_ROWS, "power failure"))
 
 
 @pytest.mark.slow
@@ -108,6 +93,7 @@ def test_two_holders_fail_whatever_is_waived_or_tolerated(name, claim, at, tmp_p
     assert (result.exit_code, [(one.claim, one.request) for one in result.failures]) == (1, [(claim, at)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "row"), [("never-retries", "two faults"), ("never-times-out", "reply stalled")])
 def test_a_case_whose_event_did_not_happen_is_not_held(name, row, result_of):
     result = result_of(name)

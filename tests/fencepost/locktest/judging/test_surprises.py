@@ -136,6 +136,7 @@ def test_a_short_failure_of_a_step_is_a_doubt_until_a_repeat_lacks_it(once, tole
     assert result.exit_code == code
 
 
+@pytest.mark.slow
 def test_a_rival_that_a_retry_has_overtaken_is_rightly_refused(result_of):
     cases = result_of("redis-py-retries").cases
     assert [(one.state, one.doubts) for one in cases if ".hold-" in one.name] == [("not exercised", {})] * 2

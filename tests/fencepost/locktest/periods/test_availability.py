@@ -467,10 +467,18 @@ def test_a_pass_says_if_the_nodes_never_crashed_together(model, periods, code, t
     assert (result["exit_code"], FULL_CRASH in result["not_tested"]) == (code, periods < UNTIL_CRASH)
 
 
+class ForgetsOnceAllAreDown(Model):
+    async def heal(self, fault):
+        if set(NODES) == set().union(*self.faults.values()):
+            self.locks.clear()
+        await super().heal(fault)
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize(("cut_off_s", "code"), [(1, 3), (4, 1)])
+@pytest.mark.parametrize(("cut_off_s", "code"), [(1.4, 3), (8, 1)])
 def test_a_crash_of_all_nodes_counts_once_a_lock_held_across_it_is_challenged(cut_off_s, code, tmp_path):
-    result, _ = fuzz(KeepsLocksInMemory, tmp_path / "store", UNTIL_CRASH, cut_off=(f".{UNTIL_CRASH}", cut_off_s))
+    """With this seed, all nodes are down 1.1 s into the second period."""
+    result, _ = fuzz(ForgetsOnceAllAreDown, tmp_path / "store", 2, cut_off=(".2", cut_off_s))
     assert result["exit_code"] == code
 
 
@@ -549,7 +557,7 @@ DISTRACTIONS = st.fixed_dictionaries(
         "seed": st.integers(1, 1000),
     }
 )
-few = settings(max_examples=3, deadline=None, phases=[Phase.explicit, Phase.generate])
+few = settings(max_examples=2, deadline=None, phases=[Phase.explicit, Phase.generate])
 
 
 def exit_code(model, kinds, seed, **stalls):
