@@ -214,7 +214,7 @@ def _free(
     asked_since: dict[int, int] = {}
     reported: set[int] = set()
     for call, begin in calls:
-        end = _asked_until(call) if _unanswered(call) else call.last_time
+        end = call.last_time
         bound_ns = LONG_NS if call.outcome == "ok" else FREE_NS
         last_gap = bisect_right(starts, end) - 1
         for place in range(max(0, bisect_right(starts, begin) - 1), last_gap + 1):

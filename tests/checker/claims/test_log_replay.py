@@ -152,3 +152,9 @@ def test_only_the_expiry_of_another_token_may_end_nothing(token, verdict):
 def test_a_slow_clock_that_is_never_put_right_ends_no_lease_early():
     log = [FIRST, entry(2, "Expire a 1", EXPIRED, 300)]
     assert judged(log, fault=(200,), breaks=True, rate=0.5).verdict is Verdict.INVALID
+
+
+def test_a_probe_of_the_replicas_does_not_replace_their_logs():
+    probe = Event(0, 0, "nemesis", "info", "replicas", None, {"readings": []})
+    evidence = Evidence({"n1": [FIRST, entry(2, "Grant a 500", "Granted 2", 120)]}, ())
+    assert check([probe], ["agreement"], Options(evidence=evidence)).violated

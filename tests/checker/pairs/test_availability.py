@@ -37,7 +37,7 @@ FILE_LOCK = "lease=session; 0-0.1 hold-request c9 lock_file=a"
     a fixed lease ends in spite of a notice: 1 c1 acquire; 2 c1 lost; lease={{never|ends}}
     an open renewal: 1 c1 acquire; 2-{{|3}} c1 renew
     a lease of unknown length: 1 c1 acquire {{lease=null|}}
-    no delayed release: 1 c1 acquire; 3 c1 {{renew|release}} timeout; 2-15 hold-request c1
+    no delayed release: 1 c1 acquire; 3 c1 {{renew|release}} timeout; 0.5-15 hold-request c1
     an unanswered question may extend a lease: 8 c1 acquire; 15 c1 lost {{timeout|failed}}
     a release does not: 8 c1 acquire; 15 c1 {{lost|release}} timeout
     nor a question about a renewed one: 8 c1 acquire; 9 c1 release timeout; 15 c1 lost held; {{|lease=renewed}}
@@ -174,6 +174,8 @@ def test_a_lock_is_stuck_at_the_end(run):
     """
     a holder keeps it: lease=session; 1 c1 acquire; {|19 c1 release timeout}; 21 c2 acquire held
     a leftover that never expires: {lease=never|}; 15 c1 acquire; 16 c1 release killed; 21 c2 acquire held
+    to the end: lease=session; 1 c1 acquire; 21 c2 acquire held; {|22 c1 release killed}
+    a notice ends no fixed lease: scripted=true; 1 c1 acquire lease=60; 2 c1 {lost|release timeout}; 21 c2 acquire held
     for very long: 1 c1 acquire lease={900|60}; 21 c2 acquire held
     and it is refused: 1 c1 acquire lease=900; 21 c2 acquire {held|failed}
     a script's lease is running: scripted=true; 1 c1 acquire lease={60|19.5}; 21 c2 acquire held

@@ -84,6 +84,8 @@ def test_no_leader_serves_until_the_healing(run):
     """
     a lost majority: 2-9 kill {n2,n3|n3}; 8-20 c4 acquire timeout
     that restarts: 2-9 {kill|pause} n2,n3; 8-20 c4 acquire timeout
+    that began before it: 2-9 kill n1; 8-19.5 c4 acquire timeout; 19.99-20 c7 acquire held;
+        {19.9|20.1}-25 c1 renew timeout
     until an answer: 2-9 kill n1; 8-20 c4 acquire timeout; {|12 c7 acquire held}
 """,
 )

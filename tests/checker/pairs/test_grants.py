@@ -235,3 +235,8 @@ KEPT = "1 c1 acquire; 5..25/5 c1 lost held"
 )
 def test_a_control_shows_that_questions_renew(run):
     return RenewingChecks(run.history, run.exemptions.timeline, run.options.promises).history is not run.history
+
+
+@pairs("checks=[leases] tokens=per-key; 1 c1 acquire token=1", "an acquire: 20 {c2 acquire token=2|c1 renew}")
+def test_a_second_lease_is_judged(run):
+    return run.results.claims["leases"].judged == 2
