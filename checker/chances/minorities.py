@@ -32,7 +32,7 @@ def chances(keys: Sequence[KeyCalls], occasion: Occasion, timeline: Timeline, no
         grants = [grant for grant in key.grants[first:last] if grant.node not in minority]
         for call in key.calls.overlapping(occasion.in_effect, healing):
             is_denied = call.f == "acquire" and call.outcome != "ok" and call.node in minority
-            if is_denied and call.index > occasion.in_effect and any(_clash(key, grant, call) for grant in grants):
+            if is_denied and call.index > occasion.began and any(_clash(key, grant, call) for grant in grants):
                 yield call
                 break
 
