@@ -7,34 +7,41 @@ If the service has a leader, the minority must include it: a follower has no aut
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from checker.chances.key_calls import END, KeyCalls
-from checker.chances.occasions import Occasion
+from checker.chances.occasions import Occasion, answered_at
 from checker.faults.traits import Row, traits
+from checker.intervals import IntervalIndex, between
 from checker.operations import OPEN, Operation
 from checker.timeline import Timeline
 
 
-def chances(keys: Sequence[KeyCalls], occasion: Occasion, timeline: Timeline, nodes: int) -> Iterator[Operation]:
-    """Yield an acquire at the occasion's minority for each key that the majority had granted meanwhile."""
-    fault = occasion.fault
-    if fault is None or traits(fault.kind).row is not Row.PARTITIONS:
-        return
-    minority = _without_quorum(fault.cuts, nodes)
-    leaders = [leader.node for leader in timeline.leaders if leader.index < occasion.in_effect]
-    if leaders:
-        minority &= {leaders[-1]}
-    healing = fault.healing or OPEN
-    for key in keys:
-        first = bisect_left(key.grants, occasion.in_effect, key=END)
-        last = bisect_left(key.grants, healing, key=END)
-        grants = [grant for grant in key.grants[first:last] if grant.node not in minority]
-        for call in key.calls.overlapping(occasion.in_effect, healing):
-            is_denied = call.f == "acquire" and call.outcome != "ok" and call.node in minority
-            if is_denied and call.index > occasion.began and any(_clash(key, grant, call) for grant in grants):
+def chances(
+    keys: Sequence[KeyCalls], occasions: Iterable[Occasion], timeline: Timeline, nodes: int
+) -> Iterator[Operation]:
+    """Yield an acquire at each occasion's minority for each key that the majority had granted meanwhile."""
+    acquires = ((key, call) for key in keys for call in key.operations if call.f == "acquire")
+    denials = IntervalIndex(
+        ((key, call) for key, call in acquires if call.outcome != "ok"),
+        lambda denial: (denial[1].index, answered_at(denial[1])),
+    )
+    for occasion in occasions:
+        fault = occasion.fault
+        if fault is None or traits(fault.kind).row is not Row.PARTITIONS:
+            continue
+        minority = _without_quorum(fault.cuts, nodes)
+        if seen := bisect_left(timeline.leaders, occasion.in_effect, key=lambda leader: leader.index):
+            minority &= {timeline.leaders[seen - 1].node}
+        healing = fault.healing or OPEN
+        counted: set[str] = set()
+        for key, call in denials.overlapping(occasion.in_effect, healing):
+            if call.key in counted or call.node not in minority or call.index <= occasion.began:
+                continue
+            grants = between(key.grants, occasion.in_effect, healing, END)
+            if any(grant.node not in minority and _clash(key, grant, call) for grant in grants):
+                counted.add(call.key)
                 yield call
-                break
 
 
 def _without_quorum(cuts: Sequence[tuple[str, str]], nodes: int) -> set[str]:

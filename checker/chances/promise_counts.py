@@ -68,8 +68,9 @@ class PromiseCounts:
     def _calls(self, rule: Promise) -> Iterator[Operation]:
         exemptions = self._exemptions
         if rule is Promise.MINORITY:
-            for occasion in self._occasions.all:
-                yield from minorities.chances(self._keys, occasion, exemptions.timeline, exemptions.impacts.servers)
+            yield from minorities.chances(
+                self._keys, self._occasions.all, exemptions.timeline, exemptions.impacts.servers
+            )
         else:
             for key in self._rules:
                 yield from key.chances(rule)

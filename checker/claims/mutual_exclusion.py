@@ -6,7 +6,7 @@ release, renew or inspect also counts as a grant, with an unknown lease.
 
 A lease's length depends on the declared clock error. An overlap during a fault that breaks this assumption (its
 `breaks` names "clock_error") says nothing about the service, and makes the claim `unknown`. A slow clock is no
-exemption, because it ends no lease early. Nor are jumps that are smaller than what was left of each lease.
+exemption, because it ends no lease early. Nor are jumps or gains smaller than what was left of each lease.
 """
 
 from __future__ import annotations
@@ -94,10 +94,10 @@ def with_witness(found: Finding, history: History, exemptions: Exemptions) -> Fi
 def exceeded_clock_error(clash: Overlap, timeline: Timeline) -> Fault | None:
     """Return a clock fault that can have ended one of the overlap's leases in time; None if there is none."""
     holds = (clash.second, clash.first, *clash.waited_for, *clash.beside)
-    asked = min(hold.asked[1] for hold in holds)
+    asked_ns, asked = min(hold.asked for hold in holds)
     shown_ns, shown = max(hold.shown for hold in holds)
     expiry_ns = min((since[0] + length for hold in holds for since, length in hold.leases), default=0)
-    if shown_ns + jumped_ns(timeline, asked, shown) < expiry_ns:
+    if shown_ns + jumped_ns(timeline, asked, shown, shown_ns - asked_ns) < expiry_ns:
         return None
     return broken_assumption(timeline, asked, clash.second.shown[1])
 

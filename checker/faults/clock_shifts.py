@@ -85,11 +85,21 @@ def broken_assumption(timeline: Timeline, start: int, end: int) -> Fault | None:
     return None
 
 
-def jumped_ns(timeline: Timeline, start: int, end: int) -> int:
+def jumped_ns(timeline: Timeline, start: int, end: int, elapsed_ns: int = FOREVER) -> int:
     """Return by how much clocks exceeded their assumed error between two history positions, at most.
 
-    Only a single jump has a known size. A monotonic clock keeps every forward step of a strobe.
+    `elapsed_ns` is the time between them. Only a single jump and the gain of a fast lease clock have a known size. A
+    monotonic clock keeps every forward step of a strobe.
     """
-    faults = (fault for fault in timeline.active(start, end) if CLOCK_ERROR in fault.breaks)
-    jumps = (timeline.details.get(fault.id, {}).get("jump") for fault in faults)
-    return sum(abs(jump_ns) if isinstance(jump_ns, int) else FOREVER for jump_ns in jumps)
+    total_ns = 0
+    for fault in timeline.active(start, end):
+        if CLOCK_ERROR not in fault.breaks:
+            continue
+        match timeline.details.get(fault.id):
+            case {"jump": int(jump_ns)}:
+                total_ns += abs(jump_ns)
+            case {"clock": "lease", "rate": int(rate) | float(rate)} if rate > 1:
+                total_ns += round(min(FOREVER, (rate - 1) * elapsed_ns))
+            case _:
+                total_ns += FOREVER
+    return total_ns

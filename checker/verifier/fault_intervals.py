@@ -12,7 +12,8 @@ class FaultInterval(NamedTuple):
     """The history positions between which a fault was active; `ends` is OPEN if it was never healed.
 
     `breaks` names the lock's assumptions that the fault violates. `slow` means that it only slows lease clocks. `heals`
-    is the position at which healing began. `jump_ns` is the size of a single clock jump, and otherwise OPEN.
+    is the position at which healing began. `jump_ns` is the size of a single clock jump, and otherwise OPEN. `gain` is
+    the share by which a lease clock runs fast, and otherwise 0.
     """
 
     begins: int
@@ -21,6 +22,7 @@ class FaultInterval(NamedTuple):
     slow: bool
     heals: int
     jump_ns: int = OPEN
+    gain: float = 0
 
 
 def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[FaultInterval]:
@@ -41,7 +43,14 @@ def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Fault
         heals = actions["heal"].index if "heal" in actions else ends
         assumptions = tuple(breaks) if isinstance(breaks, list) else ()
         value = first.value or {}
-        yield FaultInterval(first.index, ends, assumptions, _slow(value), heals, _jump_ns(value))
+        yield FaultInterval(first.index, ends, assumptions, _slow(value), heals, _jump_ns(value), _gain(value))
+
+
+def _gain(value: dict[str, Any]) -> float:
+    match value.get("detail"):
+        case {"clock": "lease", "rate": int() | float() as rate}:
+            return max(0, rate - 1)
+    return 0
 
 
 def _jump_ns(value: dict[str, Any]) -> int:

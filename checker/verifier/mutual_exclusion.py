@@ -99,7 +99,9 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
         return
     # Clocks are irrelevant if no lease can have expired before all the grants were observed, even with every jump.
     faults = (fault for fault in fault_intervals.active(history.events) if "clock_error" in fault.breaks)
-    jumped_ns = sum(fault.jump_ns for fault in faults if fault.begins <= last and fault.ends >= first)
+    active = (fault for fault in faults if fault.begins <= last and fault.ends >= first)
+    elapsed_ns = max(call.last_time for call in named) - min(call.invoke.time for call in named)
+    jumped_ns = sum(fault.gain * elapsed_ns if fault.gain else fault.jump_ns for fault in active)
     leases = filter(None, (held[call.index].lease for call in named))
     if clock.time(clock.number(last)) + jumped_ns >= min((lease.earliest_end_ns() for lease in leases), default=0):
         raise Rejected("a fault exceeded the declared clock error during these operations")

@@ -112,7 +112,7 @@ class TestMutualExclusion:
         assert finding.data["in_force_until_s"] == 0.5
         assert finding.data["lease_left_s"] == pytest.approx(1.997), "the release does not shorten the lease"
 
-    @pytest.mark.parametrize(("rate", "verdict"), [(0.1, Verdict.INVALID), (2, Verdict.UNKNOWN)])
+    @pytest.mark.parametrize(("rate", "verdict"), [(0.1, Verdict.INVALID), (2000, Verdict.UNKNOWN)])
     def test_a_slow_clock_ends_no_lease_early(self, rate: float, verdict: Verdict) -> None:
         detail = f'"detail": {{"clock": "lease", "rate": {rate}}}'
         fault = f'nemesis clock {{"fault": "f1", "action": "injected", "breaks": ["clock_error"], {detail}}}'

@@ -1,11 +1,16 @@
 """The claims `mutual-exclusion` and `fencing`."""
 
+from contextlib import nullcontext
 from unittest import mock
+
+import pytest
 
 from checker import ClaimResult, Verdict
 from checker.claims import leases, mutual_exclusion
 from checker.lock import cross_grant_constraints, overlaps, precedence, tokenless_exclusion
 from checker.lock.token_order_exclusion import Undecided
+from checker.verifier.certificate_format import Rejected
+from checker.verifier.mutual_exclusion import verify
 from tests.checker.pairs.notation import pairs
 
 TOKENS = "checks=[fencing] tokens=per-key prefilter=true"
@@ -111,3 +116,29 @@ def test_too_many_cases_leave_it_undecided(run):
 )
 def test_a_call_counts_for_linearizability(run):
     return run.results.claims["linearizable"].judged
+
+
+@pairs(
+    "checks=[linearizable] tokens=per-key tokens_dense=true; 1 c1 acquire token=1; 2 c1 release",
+    """
+    it was requested too late: {7|3} c2 acquire timeout; 5 c3 acquire held
+    its token was denied: 3 c2 acquire timeout; 5..7/2 c3 acquire held; 6 c4 release not-held token={2|9}
+""",
+)
+def test_no_unobserved_grant_explains_a_refusal(run):
+    return run.results.violated
+
+
+@pairs(
+    f"{EXCLUSION} tokens=per-key; 1 c1 acquire token=1; 5 c2 acquire token=2",
+    """
+    too slight a gain: 0-9 clock n1 clock=lease breaks=true rate={1.9|2.1}
+    no slow clock, which jumps when it is put right: 0-4 clock n1 clock=lease breaks=true rate={1.1|0.1}
+    no wall clock: 0-9 clock n1 clock={lease|wall} breaks=true rate=1.1
+""",
+)
+def test_a_fast_clock_does_not_explain_two_holders(run):
+    proof = mock.Mock(verdict="invalid", operations=[call.index for call in run.history.operations])
+    with nullcontext() if run.results.violated else pytest.raises(Rejected, match="clock error"):
+        verify(run.history, mock.Mock(clock_error=0), proof)
+    return run.results.violated
