@@ -39,9 +39,18 @@ CASES: Mapping[Promise, tuple[str, ...]] = {
         "renew.*.hold-request",
     ),
 }
-#: The basic checks correct a wrong declaration, on which all cases depend. No count of chances shows a race, or a
-#: short lease or wait that is off by half. An upgrade is planned only if the user has named a previous release.
-ALWAYS = ("basic-checks", "contend-free", "contend-release", "long-lease", "wait-11s", "cluster.upgrade")
+#: The basic checks correct a wrong declaration, on which all cases depend. No count of chances shows a race, a short
+#: lease or wait that is off by half, or a deadline that a restart has changed.
+#: An upgrade is planned only if the user has named a previous release.
+ALWAYS = (
+    "basic-checks",
+    "contend-free",
+    "contend-release",
+    "long-lease",
+    "wait-11s",
+    "server-restart-lease",
+    "cluster.upgrade",
+)
 
 
 def covers(promises: Iterable[Promise], case: str) -> bool:

@@ -74,7 +74,7 @@ class Campaign:
         if self.stops_at_first_bug:
             return "the search ended at its first bug; --keep-going goes on"
         if self.subject.spec.promises:
-            return "the added cases ended at their first bug; `fencepost test` finds the others"
+            return "an audit stops at its first bug; `fencepost test` looks for more"
         return "-x ended the test early"
 
     @property

@@ -58,6 +58,8 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
         "server-restart", RESTART, "the server is killed and restarted while the lock is held", nodes=base.nodes
     )
     yield _old_client_first(subject)
+    if base.is_deployed and subject.promises.lease == "ends":
+        yield lease_across_restart(subject)
 
     if Capability.TURN_WALL_CLOCKS in fault_plan.capabilities(base):
         script = holding(subject, LEASE_S)
@@ -68,6 +70,20 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
         # A single server may measure a fixed lease on its wall clock, but must say so if that ends a live holder's.
         promised = subject.promises.clock == "monotonic" or (subject.promises.clock is None and subject.kept_alive)
         yield script.case(CLOCK_CASE, CLOCK_JUMP, title, nodes=base.nodes, unpromised=not promised)
+
+
+def lease_across_restart(subject: LockUnderTest) -> Case:
+    """Return the case for a server that restores a lock with a wrong deadline, such as the one before its renewal."""
+    script = holding(subject, LEASE_S)
+    if subject.can("renew"):
+        script.sleep(script.lease_s / 3)
+        script.use("renew", OWN, id="renewal")
+        script.refill()
+    script.fault("restart", KILL, "all", for_s=0.5)
+    script.join("restart" + HEALED)
+    _compete(script, OWN, retry_s=script.expiry_s + STUCK_S)
+    title = "the server is killed and restarted, and a lease then runs out"
+    return script.case("server-restart-lease", RESTART, title, nodes=subject.base.nodes, event="server-restart")
 
 
 def power_cut(subject: LockUnderTest) -> Case:
@@ -129,9 +145,9 @@ def _server_down(subject: LockUnderTest) -> Case:
     return script.case("server-down", FAILOVER, "a client acquires while one server is down", nodes=subject.base.nodes)
 
 
-def _compete(script: Script, grant: str) -> None:
+def _compete(script: Script, grant: str, retry_s: float = 1) -> None:
     """Add steps in which a second client waits for the server to recover, then tries to acquire the held lock."""
     script.acquire_and_release("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
-    script.acquire("takeover", RIVAL, retry_s=1)
+    script.acquire("takeover", RIVAL, retry_s=retry_s)
     script.require(requirements.granted("reconnect", "the competing client"))
     script.late_release(grant)
