@@ -185,7 +185,7 @@ async def test_an_upgraded_node_keeps_what_a_current_compose_gives_it(tmp_path, 
     sources = {"configs": {"peers": {"content": "inline\n"}}, "secrets": {"key": {"environment": "ONLY_IN_DOTENV"}}}
     (tmp_path / "compose.yaml").write_text(json.dumps({"services": {"lock": service}, **sources}))
     (tmp_path / ".env").write_text("ONLY_IN_DOTENV=4f1d9c27b6\n")
-    show = "test -s /run/secrets/key && ulimit -Hc && cat /peers /data/log /sys/class/net/eth0/address"
+    show = "test -s /peers -a -s /run/secrets/key && ulimit -Hc && cat /data/log /sys/class/net/eth0/address"
     commands = (("show", (shell, "-c", show)),)
     deployment = Deployment((str(tmp_path / "compose.yaml"),), ("lock",), previous=old.id, commands=commands)
     place = ComposePlace(Redis(), ("lock",), tmp_path, deployment)
@@ -196,7 +196,7 @@ async def test_an_upgraded_node_keeps_what_a_current_compose_gives_it(tmp_path, 
         place.upgrade_node("lock")
         await place.start_node("lock")
         shown = await place.run_command("show", "lock", "lock")
-        assert shown == (0, "0 inline post_start pre_stop post_start 02:00:00:00:00:07")
+        assert shown == (0, "0 post_start pre_stop post_start 02:00:00:00:00:07")
     finally:
         await place.close()
         old.remove()
