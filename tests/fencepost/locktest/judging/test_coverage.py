@@ -104,6 +104,7 @@ def test_threads_forks_and_killed_clients_count(tmp_path, traced):
     assert (file.file, file.lines - file.ran) == ("my_lock.py", len(never))
 
 
+@pytest.mark.live
 def test_the_reports_show_missed_lines_as_text(tmp_path, monkeypatch):
     monkeypatch.setattr(redaction, "_spellings", ())
     (file,) = covered(tmp_path)
@@ -116,6 +117,7 @@ def test_the_reports_show_missed_lines_as_text(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("secret", [f"-----BEGIN PRIVATE KEY-----{'A' * 64}", "Registered7x", "redis://a:Literal9x@b"])
+@pytest.mark.live
 def test_no_line_of_a_withheld_file_is_quoted(tmp_path, monkeypatch, secret):
     monkeypatch.setattr(redaction, "_spellings", ())
     redaction.register("Registered7x")
@@ -129,6 +131,7 @@ def test_without_sources_there_is_no_figure(tmp_path):
     assert "Coverage" not in printed.of_test(result_with([]))
 
 
+@pytest.mark.live
 def test_an_exit_hook_counts_and_the_interpreter_shuts_down_untraced(tmp_path):
     source = """
 import atexit, os, sys
