@@ -6,7 +6,7 @@ or only a doubt. One module per guarantee finds the calls:
 - `second_holders`: a rival asked for a lock that was held across a fault.
 - `stale_tokens`: a lock that was granted before a fault was granted again after it.
 - `lost_locks`: a holder that a fault had reached asked about a lock that it had lost.
-- `rules` and `minorities`: a call tested one of the rules in `checker.chances.promise_list`.
+- `rules` and `minorities`: a call tested one of the rules in `checker.promise_list`.
 
 Two rules keep the count honest:
 

@@ -9,7 +9,6 @@ from checker.chance_counts import ANY, NO_FAULT, ONE_HOLDER, TOKENS, Chances
 from checker.chances import minorities
 from checker.chances.key_calls import KeyCalls
 from checker.chances.occasions import Occasions, answered_at
-from checker.chances.promise_list import Promise, row_of, rules_of, survivals_of
 from checker.chances.rules import KeyRules
 from checker.chances.second_holders import SecondHolders
 from checker.claims.catalog import CATALOG
@@ -17,6 +16,7 @@ from checker.faults.exemptions import Exemptions
 from checker.grouping import grouped
 from checker.operations import LOST, OPEN, Operation
 from checker.options import Plan
+from checker.promise_list import Promise, row_of, rules_of, survivals_of
 
 #: A rule can have a chance at any grant. These two bound the cost of a long history, so its counts are lower bounds.
 RULE_CALLS, COUNT_MAX = 10_000, 10

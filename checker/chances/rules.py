@@ -14,13 +14,13 @@ from collections.abc import Iterator
 
 from checker.bounds import STUCK_S
 from checker.chances.key_calls import END, KeyCalls
-from checker.chances.promise_list import Promise
 from checker.chances.second_holders import WAITED_NS_MIN, SecondHolders
 from checker.error_reasons import DIED, ENDED, KILLED
 from checker.faults.causes import latest_expiry_ns
 from checker.faults.exemptions import Exemptions
 from checker.faults.fault_scope import nanoseconds
 from checker.operations import LOST, Operation, is_shared, wait_end
+from checker.promise_list import Promise
 
 #: A lease has shown its length after this share of it. The rival's call has to fit into the rest.
 LASTED_SHARE = 0.8

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from checker import chance_counts
+from checker import chance_counts, promise_list
 from checker.chance_counts import ANY, Chances, FaultCounts
-from checker.chances import promise_list
 from checker.faults.traits import Row
 
 NO_FAULT, FAILOVERS = Row.NO_FAULT.value, Row.FAILOVERS.value

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, Count
-from checker.chances.promise_list import of_promises
+from checker.promise_list import of_promises
 from fencepost.results.fault_rows import CLIENT_KILLS, CLIENT_PAUSES, NO_FAULT, PARTITIONS, by_row, row_label
 
 #: If more of a fault's challenged locks are blind, the reader is told which timeout would change that.

@@ -8,8 +8,8 @@ from dataclasses import asdict, dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from checker.chances.promise_list import Promise
 from checker.claims.catalog import CATALOG
+from checker.promise_list import Promise
 from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario import promise_cases, renamed_cases
 from fencepost.scenario.syntax import value_parsers

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
 
-from checker.chances.promise_list import Promise
+from checker.promise_list import Promise
 
 #: Patterns of whole names.
 CASES: Mapping[Promise, tuple[str, ...]] = {

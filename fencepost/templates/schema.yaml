@@ -192,6 +192,7 @@ search:
   periods: integer | The number of periods of faults.
   keep_going: &keep_going boolean | Continue after a bug.
   until: check | The check whose violation ends the search.
+  skip: text[] | The moves to leave out.
 explore:
   cases: integer | The number of sequences.
   keep_going: *keep_going

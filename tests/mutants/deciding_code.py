@@ -94,7 +94,7 @@ AREAS = {
         "checker/chances/minorities.py": ALL,
         "checker/chances/promise_counts.py": ALL,
         "checker/chances/rules.py": ALL,
-        "checker/chances/promise_list.py": all_but("__init__"),
+        "checker/promise_list.py": all_but("__init__"),
         "fencepost/gates/audit/additions.py": ALL,
         "fencepost/gates/audit/assessment.py": all_but("summary _outcome"),
         "fencepost/gates/audit/bug_replays.py": only("_fate _replay applied_to _followed"),

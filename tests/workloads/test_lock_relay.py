@@ -8,10 +8,10 @@ import pytest
 
 import checker
 from checker import Options, Promises
-from checker.chances.promise_list import of_promises
 from checker.claims.ghost_locks import KEEPER
 from checker.error_reasons import DIED
 from checker.history import NEMESIS, Event
+from checker.promise_list import of_promises
 from cluster import places
 from cluster.systems.base import Outcome
 from tests.workloads.virtual import S

@@ -15,9 +15,9 @@ from rich.console import Console
 from rich.text import Text
 
 from checker.chance_counts import TOKENS
-from checker.chances.promise_list import Promise, rules_of, survivals_of
 from checker.grouping import grouped
 from checker.operations import LOST
+from checker.promise_list import Promise, rules_of, survivals_of
 from fencepost.basics.exits import Exit
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest import runner as locktest

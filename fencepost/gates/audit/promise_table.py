@@ -16,7 +16,7 @@ from typing import Any
 
 from checker import CATALOG
 from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, FaultCounts, total
-from checker.chances.promise_list import Promise, of_promises
+from checker.promise_list import Promise, of_promises
 from checker.verdict import EXIT_UNKNOWN
 from cluster.plurals import counted
 from fencepost.basics.run_folder import RunFolder

@@ -17,10 +17,10 @@ import checker
 from checker import verifier
 from checker.certificates.write import seal
 from checker.chance_counts import of_exclusion
-from checker.chances.promise_list import of_promises
 from checker.claims import availability
 from checker.faults.exemptions import STARVATION
 from checker.history import HistoryError
+from checker.promise_list import of_promises
 from cluster.code_identity import Subject
 from cluster.plurals import counted
 from fencepost.basics import audit_folder, vocabulary

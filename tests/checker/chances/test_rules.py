@@ -6,8 +6,8 @@ from checker import Promises
 from checker.chance_counts import ANY, ONE_HOLDER, Count, FaultCounts, total
 from checker.chances import promise_counts
 from checker.chances.key_calls import KeyCalls
-from checker.chances.promise_list import Promise, of_promises, rules_of, survivals_of
 from checker.chances.second_holders import SecondHolders
+from checker.promise_list import Promise, of_promises, rules_of, survivals_of
 from checker.promises import EVERYTHING
 from fencepost.results import no_chance
 from tests.checker.claims.timed_lines import LEADER, acquire, apart, check, elected, fault, release

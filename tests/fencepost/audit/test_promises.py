@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console
 
 from checker.chance_counts import ANY, ONE_HOLDER, TOKENS, Count, FaultCounts
-from checker.chances.promise_list import Promise
+from checker.promise_list import Promise
 from checker.verdict import ClaimResult, Results, Verdict
 from cluster.code_identity import Subject
 from fencepost.basics.exits import UserError

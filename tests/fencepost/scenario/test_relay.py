@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from checker.chances.promise_list import of_promises
+from checker.promise_list import of_promises
 from fencepost.campaigns.fuzzing.simulated.simulated_run import simulate
 from fencepost.campaigns.shrinking.candidates import made_explicit
 from fencepost.runs import workload_phases

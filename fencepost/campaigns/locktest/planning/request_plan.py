@@ -16,8 +16,8 @@ import shutil
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from checker.chances.promise_list import Promise, survivals_of
 from checker.claims.catalog import EXCLUSION
+from checker.promise_list import Promise, survivals_of
 from checker.severity import is_safety
 from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.campaigns.locktest.cases import (

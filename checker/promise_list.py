@@ -1,6 +1,6 @@
 """The list of what a lock promises: its rules, and the faults that it survives.
 
-`promise_counts` counts the chances of each item in a history. Every "Not tested" line about a promise, the table of
+`checker.chances` counts the chances of each item in a history. Every "Not tested" line about a promise, the table of
 an audit, and the cases that an audit adds all follow from those counts.
 """
 
