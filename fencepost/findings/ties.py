@@ -5,7 +5,8 @@
 3. Stories whose faults have no class in common, such as a clock jump and an outage, are different bugs.
 4. One bug has many routes. So a violation that the known bug's first build shows too is taken for one of them: no
    later change has caused it. If it is another bug, the known one's fix parts them.
-5. Without two stories to compare, the same move is the same bug, unless the known story has stopped failing.
+5. Without two stories to compare, the same move is the same bug, unless the known story has stopped failing or
+   the diagnosis is new. A move such as a crash of all nodes exposes many bugs.
 6. A more severe violation needs the same story, or both the same move and the first build.
 
 The fault of a test's case stands for a move.
@@ -20,7 +21,7 @@ from checker.severity import is_safety
 from fencepost.findings.finding import TrackedBug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.bug_marks import Basis
-from fencepost.results.bugs.same_bug import gravity
+from fencepost.results.bugs.same_bug import gravity, has_other_diagnosis
 from nemesis.kinds import RANDOM
 
 
@@ -58,6 +59,8 @@ def between(known: TrackedBug, seen: Bug, *, on_first_build: bool, replay_missed
     if is_as_old:
         return Tie.BUILD
     if old.story and (new.story or replay_missed):
+        return Tie.NONE
+    if has_other_diagnosis(known.marks, seen.marks):
         return Tie.NONE
     return Tie.MOVE if has_same_move else Tie.NONE
 

@@ -299,7 +299,7 @@ def test_a_graver_check_in_a_bug_s_replay_is_news_only_on_changed_code(build, ex
     run = built(Story().overlap(1).run(tmp_path), build)
     run.results["run"][REPLAY] = new(tmp_path, search("a", claim="fencing", diagnosis=""))
     assert outcome(tmp_path, run) == expected
-    assert outcome(tmp_path, search("a", build="3"))[0] == expected[0]
+    assert outcome(tmp_path, search("a", build="3", diagnosis=""))[0] == expected[0]
 
 
 def test_the_search_that_replays_a_released_bug_ties_no_move_to_it(search, tmp_path):
@@ -331,3 +331,9 @@ def test_a_released_bug_s_story_gives_it_a_narrower_id(search, tmp_path):
     options = {"accepting": [narrow], "only_new": False, "replays": replays}
     assert outcome(tmp_path, search("c", build="2", fails_beside=(broad,)), **options) == (0, 1)
     assert outcome(tmp_path, search("b", "kill", "2"), **options) == (1, 2)
+
+
+@pytest.mark.parametrize(("build", "expected"), [("1", (0, 1)), ("2", (1, 2))])
+def test_a_move_alone_does_not_explain_a_new_diagnosis_on_changed_code(build, expected, search, tmp_path):
+    new(tmp_path, search("a"))
+    assert outcome(tmp_path, search("a", diagnosis="early expiry", build=build)) == expected
