@@ -21,7 +21,7 @@ from checker.severity import is_safety
 from fencepost.findings.finding import TrackedBug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.bug_marks import Basis
-from fencepost.results.bugs.same_bug import gravity, has_other_diagnosis
+from fencepost.results.bugs.same_bug import are_diagnosed, gravity, share_a_diagnosis
 from nemesis.kinds import RANDOM
 
 
@@ -60,7 +60,7 @@ def between(known: TrackedBug, seen: Bug, *, on_first_build: bool, replay_missed
         return Tie.BUILD
     if old.story and (new.story or replay_missed):
         return Tie.NONE
-    if has_other_diagnosis(known.marks, seen.marks):
+    if are_diagnosed(known.marks, seen.marks) and not share_a_diagnosis(known.marks, seen.marks):
         return Tie.NONE
     return Tie.MOVE if has_same_move else Tie.NONE
 

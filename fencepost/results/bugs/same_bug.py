@@ -331,12 +331,17 @@ def share_a_diagnosis(known: Collection[Mark], seen: Collection[Mark]) -> bool:
     return not _diagnoses(known).isdisjoint(_diagnoses(seen))
 
 
+def are_diagnosed(known: Collection[Mark], seen: Collection[Mark]) -> bool:
+    """Return whether both have a diagnosis, and the one `seen` is not vague."""
+    return bool(_diagnoses(known) and _diagnoses(mark for mark in seen if not mark.vague))
+
+
 def has_other_diagnosis(known: Collection[Mark], seen: Collection[Mark]) -> bool:
     """Return whether a cluster is unsafe in a way that the `known` bug has never shown.
 
     If either side has no diagnosis, or the one `seen` is vague, the violated claims stand in for it.
     """
-    if _diagnoses(known) and _diagnoses(mark for mark in seen if not mark.vague):
+    if are_diagnosed(known, seen):
         return not share_a_diagnosis(known, seen)
     old = _diagnosed_claims(known) | _names(known, Basis.CHECK)
     new = _diagnosed_claims(seen) - {_AGREEMENT}

@@ -13,7 +13,7 @@ from fencepost.results.bugs.bug_marks import Basis, Mark
 from fencepost.results.bugs.needs import Needs
 from fencepost.results.entries.bug_entry import BugEntry
 from fencepost.runs.analysis.outcome import Status
-from tests.fencepost.findings.test_identity_rules import DISK, EARLY, EXPECT, LOST, OUTAGE, OVERLAP, X, Y, bug
+from tests.fencepost.findings.marked_bugs import DISK, EARLY, EXPECT, LOST, OUTAGE, OVERLAP, X, Y, bug
 
 SEEN = SuiteRunCounts("", 1, 1, build="1")
 FIXED = SEEN, replace(SEEN, seen=0, fixed=True)

@@ -5,17 +5,13 @@ from dataclasses import replace
 import pytest
 
 from fencepost.results.bugs import same_bug as rules
-from fencepost.results.bugs.bug import Bug
-from fencepost.results.bugs.bug_marks import Basis, Mark, class_of, of_diagnosis
+from fencepost.results.bugs.bug_marks import Basis, Mark, class_of
 from fencepost.results.bugs.signature import BROAD_TEST_FAILURE, Signature
 from fencepost.results.diagnosis import mistakes
 from fencepost.results.entries.bug_entry import BugEntry
+from tests.fencepost.findings.marked_bugs import DISK, EARLY, EXPECT, LOGS, LOST, OUTAGE, OVERLAP, X, Y, bug
 
-OVERLAP, EXPECT, LOGS = "mutual-exclusion", rules.asserted.CLAIM, rules.log_messages.CLAIM
-X, Y = Mark(Basis.MISTAKE, "x"), Mark(Basis.MISTAKE, "y")
 ALSO_X, ALSO_Y = Mark(Basis.ENTAILED, "x"), Mark(Basis.ENTAILED, "y")
-OUTAGE, DISK = Mark(Basis.WEAKNESS, "outage"), Mark(Basis.WEAKNESS, "disk")
-LOST, EARLY = (of_diagnosis(OVERLAP, name, "") for name in ("lost grant", "lease ended early"))
 
 #: What a word in `CASES` says about a failure. Any other word sets the flag of that name, or is `field=text`.
 WORDS = {
@@ -86,11 +82,6 @@ def test_a_rule_within_a_test_needs_each_of_its_conditions(rule):
 def test_a_failure_joins_the_bug_with_its_mark_before_one_with_its_cause():
     bugs = [[clues(name, words)] for name, words in (("a", ""), ("b", "cause=c"), ("c", "x"))]
     assert [rules.within_a_test(bugs, clues("new", words)) for words in ("cause=c x", "cause=c", "")] == [2, 1, None]
-
-
-def bug(situation, *marks, claim=OVERLAP, faults=(), system="mine", **fields):
-    signature = Signature(claim, "kind", faults, system, situation=situation)
-    return Bug(BugEntry(claim, ""), signature, marks=marks, **{"cases": ("case",), **fields})
 
 
 @pytest.mark.parametrize(

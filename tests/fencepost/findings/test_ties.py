@@ -299,7 +299,7 @@ def test_a_graver_check_in_a_bug_s_replay_is_news_only_on_changed_code(build, ex
     run = built(Story().overlap(1).run(tmp_path), build)
     run.results["run"][REPLAY] = new(tmp_path, search("a", claim="fencing", diagnosis=""))
     assert outcome(tmp_path, run) == expected
-    assert outcome(tmp_path, search("a", build="3", diagnosis=""))[0] == expected[0]
+    assert outcome(tmp_path, search("a", build="3"))[0] == expected[0]
 
 
 def test_the_search_that_replays_a_released_bug_ties_no_move_to_it(search, tmp_path):

@@ -19,7 +19,7 @@ from fencepost.results.bugs.failure import Trigger
 from fencepost.results.bugs.needs import Needs
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.scenario.reproduces import Reproduces
-from tests.fencepost.locktest.test_bug_stories import FailedTest
+from tests.fencepost.locktest.failed_campaign import FailedTest
 from tests.fencepost.replays.outlines import scenario
 
 FAILS, PASSES, OTHER = Shown.SAME_BUG, Shown.NOTHING, Shown.OTHER_BUG

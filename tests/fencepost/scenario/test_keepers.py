@@ -1,6 +1,5 @@
 """Which scenarios have keepers, and what they add to a run."""
 
-import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,16 +11,8 @@ from fencepost.campaigns.libraries import fixture_scenario
 from fencepost.campaigns.shrinking.candidates import made_explicit
 from fencepost.scenario import ScenarioError, dump, keepers, load, override, shipped
 from fencepost.scenario.brief import dump_brief
+from tests.fencepost.scenario.random_workloads import KILL, loaded
 from tests.fencepost.typed import fencepost
-
-WORKLOAD = {"kind": "mutex", "clients": 3, "keys": 1, "rate": "9/s", "lease": "1s", "hold": "10ms"}
-KILL = {"fault": "kill", "target": "leader", "at": "1s", "for": "2s"}
-
-
-def loaded(path, workload=(), **fields):
-    plain = {"nodes": 3, "time_limit": "3s", "workload": WORKLOAD | dict(workload), "nemesis": [KILL], **fields}
-    path.write_text(json.dumps(plain))
-    return load(path)
 
 
 @pytest.mark.parametrize(

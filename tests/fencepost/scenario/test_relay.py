@@ -11,7 +11,7 @@ from fencepost.runs import workload_phases
 from fencepost.scenario import ScenarioError, dump, load, relay, shipped, suite_file
 from fencepost.scenario.brief import dump_brief
 from nemesis.nemesis import Nemesis
-from tests.fencepost.scenario.test_keepers import loaded
+from tests.fencepost.scenario.random_workloads import loaded
 from tests.fencepost.typed import fencepost
 
 RULES = {"rules": True}
