@@ -17,7 +17,7 @@ demo: .venv/runtime
 
 # Tests mostly wait, so many run in parallel (tests/conftest.py groups those that must share a worker).
 test: needs
-	$(BIN)/python -m pytest -rfEs -m "not slow" --numprocesses 5 --dist loadgroup --no-loadscope-reorder \
+	$(BIN)/python -m pytest -rfEs -m "not slow" --numprocesses 4 --dist loadgroup --no-loadscope-reorder \
 	  --cpu-times=build/cpu-times/test.tsv $(OPTIONS)
 
 # The tests that need no servers, containers or browser; tests/fast lists them as pytest arguments.

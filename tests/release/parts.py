@@ -26,7 +26,7 @@ class Part(NamedTuple):
 
 LINT = Part("lint", yields=True)
 SMOKE = Part("smoke", workers=2, dist="loadgroup")
-QUICK = Part("quick", workers=5)
+QUICK = Part("quick", workers=4)
 RECORDINGS = Part("recordings", workers=2, yields=True)
 RULES = Part("rules", workers=2, yields=True)
 MATRICES = Part("matrices", workers=2, yields=True, one_in=20)
