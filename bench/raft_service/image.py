@@ -1,8 +1,4 @@
-"""Builds the service's image, with each file of `bugs/` as a switch. Only a temporary copy of the sources is changed.
-
-An edit inserts its `code` before or after the first match of an anchor in the function `in`, or else at the end of the
-file. In that code, BUG is the bug's `probe.Bug`.
-"""
+"""Builds the service's image, with each file of `bugs/` as a switch."""
 
 from __future__ import annotations
 
@@ -19,23 +15,12 @@ from pathlib import Path
 
 import docker
 
+from bench.switched_bugs.service import GOPATH, Service, position
+
 HERE = Path(__file__).parent
 TAG = "fencepost-bench/raft-service"
 BUGS = {path.stem: path for path in sorted(HERE.glob("bugs/*.toml"))}
-GOPATH = Path("/usr/share/gocode")
 RAFT = "src/github.com/hashicorp/raft"
-
-
-def _position(text: str, edit: Mapping[str, str]) -> int:
-    """Return where an edit's code goes. Raises ValueError."""
-    if not (anchor := edit.get("before") or edit.get("after")):
-        return len(text)
-    start, end = 0, len(text)
-    if "in" in edit:
-        if not (function := re.search(rf"^func (\(.*?\) )?{edit['in']}\(", text, re.MULTILINE)):
-            raise ValueError(edit["in"])
-        start, end = function.start(), text.index("\n}\n", function.start())
-    return text.index(anchor, start, end) + len(edit.get("after", ""))
 
 
 def _plant(packages: Mapping[str, Path]) -> None:
@@ -47,7 +32,7 @@ def _plant(packages: Mapping[str, Path]) -> None:
             path = packages[package] / name
             text = path.read_text()
             try:
-                insertions[path].append((_position(text, edit), edit["code"].replace("BUG", variable)))
+                insertions[path].append((position(text, edit), edit["code"].replace("BUG", variable)))
             except ValueError:
                 sys.exit(f"{definition.name} does not fit {edit['file']}; the bugs are written for raft 1.1.2")
             clause = next(re.finditer(r"^package \w+", text, re.MULTILINE)).end()
@@ -76,3 +61,6 @@ def build() -> None:
         subprocess.run(["go", "build", "-trimpath", "-o", root / "locksvc", "locksvc"], env=go, check=True)
         (root.parent / "Dockerfile").write_text('FROM scratch\nCOPY root /\nENTRYPOINT ["/locksvc"]\n')
         docker.from_env().images.build(path=str(root.parent), tag=TAG, rm=True)
+
+
+SERVICE = Service(HERE / "project", "locksvc", BUGS, build)

@@ -2,8 +2,9 @@
 
 import pytest
 
-from bench.raft_service import hits, image
-from bench.raft_service.measurement import Trial, measure
+from bench.raft_service import image
+from bench.switched_bugs import hits
+from bench.switched_bugs.measurement import Trial, measure
 from tests.needed import needs_program
 
 
@@ -13,6 +14,7 @@ from tests.needed import needs_program
         (["1 HIT a", "2 HIT a", "4 HIT a"], [1, 4]),
         (["10 HIT a"], []),
         (["1 USE a 7", "6 USE a 7", "2 MARK a 7", "3 USE a 8"], [6]),
+        (["1 OWN 0 1", "2 OWN 5 2", "3 STALE a 0 1", "4 OWN 0 2", "6 STALE a 0 1"], [6]),
     ],
 )
 def test_a_hit_counts_once_and_only_while_clients_are_served(lines, times):
@@ -25,6 +27,6 @@ def test_a_hit_counts_once_and_only_while_clients_are_served(lines, times):
 @needs_program("go")
 def test_a_short_search_reports_a_bug_of_a_graceful_stop(tmp_path):
     image.build()
-    result = measure(Trial("shutdown-fires-timers", seed=1, seconds=300), tmp_path / "run")
+    result = measure(Trial(image.SERVICE, "shutdown-fires-timers", seed=1, seconds=300), tmp_path / "run")
     assert result.exit_code == 1
     assert min(result.hits["shutdown-fires-timers"]) < result.reported_s
