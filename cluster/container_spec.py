@@ -55,6 +55,13 @@ class Tier:
 
     role: Role
     services: tuple[str, ...]
+    #: Whether the nodes depend on these services.
+    is_backend: bool = False
+
+    @property
+    def is_store(self) -> bool:
+        """Whether these services may hold the nodes' state."""
+        return self.is_backend and self.role is not Role.BALANCER
 
     @property
     def takes_faults(self) -> bool:
@@ -100,6 +107,14 @@ class Deployment:
     def other_services(self) -> tuple[str, ...]:
         """Return the services other than nodes that can be killed, paused and partitioned."""
         return tuple(name for tier in self.tiers if tier.takes_faults for name in tier.services)
+
+    def backends(self) -> tuple[str, ...]:
+        """Return those of `other_services` that the nodes depend on. They also take link and disk faults."""
+        return tuple(name for tier in self.tiers if tier.takes_faults and tier.is_backend for name in tier.services)
+
+    def stores(self) -> tuple[Tier, ...]:
+        """Return the tiers of the backends, without balancers."""
+        return tuple(tier for tier in self.tiers if tier.takes_faults and tier.is_store)
 
     def compose_environment(self) -> dict[str, str]:
         return {**dict(self.variables), **os.environ}

@@ -2,12 +2,15 @@
 
 A process may give up on a failing disk. Like an operator, the watcher then starts it once the disk works again.
 `checker.claims.node_exits` judges these events.
+
+A backend is watched too, once a fault has hit its process or its disk. Until then, it may be a job that ends by itself.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
@@ -17,6 +20,7 @@ from checker.faults.traits import traits
 from checker.history import NEMESIS
 from cluster.errors import PlaceError
 from cluster.places.base import Place, ProcessState, SupportsHealthCheck, SupportsProcessIds, SupportsRestartPolicies
+from nemesis import other_services
 from nemesis.injector import Fault
 from nemesis.nemesis import ActiveFault, Recorder
 
@@ -71,7 +75,7 @@ class ExitWatcher:
     async def look(self) -> None:
         """Check every node now. A place that does not answer is left to its health check."""
         async with self._lock:
-            for node in self.nodes:
+            for node in (*self.nodes, *self._hit_backends()):
                 with contextlib.suppress(PlaceError):
                     # Twice, because a fault may have ended, and restarted the node, during the first request.
                     if not (await self._exited(node) and await self._exited(node)):
@@ -82,6 +86,13 @@ class ExitWatcher:
                     if node in self._waiting and not _disk_faults(node, (one.fault for one in self._active())):
                         self._waiting.discard(node)
                         await self._start(node)
+
+    def _hit_backends(self) -> list[str]:
+        if not (backends := other_services.backends(self._place)):
+            return []
+        faults = (*(one.fault for one in self._active()), *self._healed(math.inf))
+        harmful = [fault for fault in faults if traits(fault.kind).may_end_process or fault.kind in FAILING_DISKS]
+        return [name for name in backends if any(name in fault.targets for fault in harmful)]
 
     async def _exited(self, node: str) -> bool:
         # Many runs may share the nodes, and a process that is visible here needs no request to a container engine.

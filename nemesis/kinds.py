@@ -106,7 +106,7 @@ class Kind:
     proxy: Proxy
     #: Whether its targets certainly answer nothing from the fault's start until it is healed.
     keeps_down: bool
-    #: Whether it can name a service that is not a node, such as a balancer.
+    #: Whether it can name even a service that the nodes do not depend on; see `nemesis.other_services`.
     hits_services: bool
 
 
@@ -422,7 +422,7 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             "fault ends.",
             random=Draw(drawing.random_clock, only_named=True),
             move=Move(Part.BACKGROUND, 1, drawing.walk_clock, rank=21),
-            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=False,
+            weaker=None, alike=None, proxy=Proxy.AVOIDED, keeps_down=False, hits_services=True,
         ),
         DISK_STALL: Kind(
             Capability.BREAK_DISKS, TargetType.NODES,

@@ -247,6 +247,9 @@ class Scenario:
     def other_services(self) -> Sequence[str]:
         return () if self.deployment is None else self.deployment.other_services()
 
+    def backends(self) -> Sequence[str]:
+        return () if self.deployment is None else self.deployment.backends()
+
     def with_service_names(self) -> Scenario:
         """Return the scenario with its nodes spelled as in `node_names`. n1, n2, ... name them by position."""
         nodes = self.node_names()

@@ -19,6 +19,7 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.places.base import Clock, ClockSetting, Place, ProcessState, SupportsClockReadback, SupportsClockSkew
 from cluster.systems.base import Feature, NodeUnreachable, features
+from nemesis import other_services
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLOCK
@@ -138,7 +139,8 @@ class Clocks:
         clock, target = Clock(str(spec.given()["clock"])), spec.target
         assert target is not None
         leader = await leader_for(self._place, self._nodes, target)
-        states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
+        hosts = [*self._nodes, *other_services.named(spec, other_services.of(self._place))]
+        states = dict(zip(hosts, await asyncio.gather(*map(self._place.state, hosts)), strict=True))
         candidates = [
             node
             for node, state in states.items()
@@ -149,7 +151,7 @@ class Clocks:
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
             raise Skipped(f"the {clock} clock of {', '.join(chosen)} is already skewed, or the node is not running")
-        detail: dict[str, object] = dict(spec.given())
+        detail: dict[str, object] = {**spec.given(), **other_services.detail(self._place, (), targets)}
         if "strobe" not in detail:
             detail.pop("period", None)
         declared_by = self._bound.wall_declared_by if clock is Clock.WALL else None

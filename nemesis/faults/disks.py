@@ -20,7 +20,7 @@ from cluster.faulty.control import DiskMode
 from cluster.places.base import DiskReport, Place, ProcessState, SupportsDiskFaults
 from cluster.plurals import counted
 from nemesis import step_signals
-from nemesis.faults.power_cuts import require_data_on_disks
+from nemesis.faults.power_cuts import require_data_on_disks, store_hint
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL, FAILING_DISKS
@@ -74,8 +74,10 @@ class Disks(ProcessFaults):
     async def apply(self, fault: Fault) -> str:
         try:
             evidence = await self._inject(fault)
-        except Skipped:
+        except Skipped as reason:
             await require_data_on_disks(self._place, fault.targets)  # the more useful reason
+            if hint := await store_hint(self._place, fault.targets):
+                raise Inapplicable(f"{reason}{hint}") from reason
             raise
         await require_data_on_disks(self._place, fault.targets)
         return evidence

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from cluster.places.base import Link, Place
 from nemesis import other_services, partition_shapes
@@ -19,9 +19,11 @@ class LinkSelection:
     around: tuple[str, ...]
     links: frozenset[Link]
     shape: str
+    #: The detail about the ends that are not nodes.
+    of_services: Mapping[str, object] = field(default_factory=dict, compare=False)
 
     def detail(self) -> dict[str, object]:
-        return {"shape": self.shape, "cuts": [list(link) for link in self.listed()]}
+        return {"shape": self.shape, "cuts": [list(link) for link in self.listed()], **self.of_services}
 
     def listed(self) -> tuple[tuple[str, str], ...]:
         return tuple(sorted((link.source, link.target) for link in self.links))
@@ -31,13 +33,20 @@ class LinkSelection:
         return replace(spec, shape=None, target=None, cuts=self.listed())
 
     def describe(self, kind: str, nodes: Sequence[str]) -> str:
-        return f"{kind} {self.shape}" + (f" {','.join(self.around)}" if len(self.around) < len(nodes) else "")
+        is_everywhere = set(nodes).issubset(self.around)
+        return f"{kind} {self.shape}" + ("" if is_everywhere else f" {','.join(self.around)}")
 
 
 async def select_links(place: Place, nodes: Sequence[str], planned: PlannedFault) -> LinkSelection:
     """Resolve a fault's shape and target to links. Raises Skipped if there is no target."""
-    spec = planned.spec
-    if other_services.named(spec, services := other_services.of(place)):
+    aim = await _select(place, nodes, planned)
+    return replace(aim, of_services=other_services.cut_detail(place, nodes, aim.links))
+
+
+async def _select(place: Place, nodes: Sequence[str], planned: PlannedFault) -> LinkSelection:
+    spec, backends = planned.spec, other_services.backends(place)
+    services = other_services.of(place) if spec.fault in other_services.KINDS else backends
+    if other_services.named(spec, services):
         nodes = [*nodes, *services]
     if spec.cuts is not None:
         links = frozenset(Link(*link) for link in spec.cuts)
@@ -50,7 +59,8 @@ async def select_links(place: Place, nodes: Sequence[str], planned: PlannedFault
     if spec.shape is None and spec.partition_shape is not None:
         return LinkSelection(around, partition_shapes.isolate(nodes, around), spec.partition_shape)
     if spec.shape is None:
-        links = frozenset(Link(a, b) for a in nodes for b in nodes if a != b and (a in around or b in around))
+        ends = [*nodes, *backends]
+        links = frozenset(Link(a, b) for a in ends for b in ends if a != b and (a in around or b in around))
         return LinkSelection(around, links, "all links of")
     return LinkSelection(around, partition_shapes.build(spec.shape, nodes, around, draws), spec.shape)
 

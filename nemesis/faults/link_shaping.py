@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from cluster.places.base import Link, LinkCounts, Place, ShapesLinks, Shaping
 from cluster.plurals import counted
-from nemesis import kinds
+from nemesis import kinds, step_signals
 from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_probes import PASS_TIMEOUT_S, Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
@@ -124,6 +124,7 @@ class ShapedLinks:
         effect, what, became = _EFFECTS[self.kind]
         before = await self._measure(links, effect)
         await self._shapings.add(fault.id, links, _shaping(fault.explicit))
+        step_signals.applied()  # a script may have to cause the traffic that is the evidence
         grown = await self._grown(before, effect)
         shown = sorted(grown.items())[:3]
         return "; ".join(f"{counted(count, what)} {became} on {listing([link])}" for link, count in shown)

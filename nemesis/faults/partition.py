@@ -10,7 +10,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import Link, Place, SupportsTrafficEvidence
 from cluster.plurals import counted
 from cluster.systems.base import MAIN_PORT
-from nemesis import other_services, step_signals
+from nemesis import step_signals
 from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_probes import Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
@@ -48,7 +48,6 @@ class Partitions:
             raise Skipped(f"no probe passed the partition's {counted(len(aim.links), 'link')} even before the cut")
         self._provable[planned.id] = provable
         detail, summary = aim.detail(), aim.describe(self.kind, self._nodes)
-        detail |= other_services.cut_detail(self._place, self._nodes, aim.links)
         if port is not None:
             detail, summary = {**detail, "port": port}, f"{summary} on port {port}"
         return Fault(planned.id, self.kind, aim.around, detail, aim.explicit(planned.spec), summary)

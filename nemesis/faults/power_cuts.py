@@ -18,7 +18,7 @@ from cluster.concurrency import all_of
 from cluster.faulty.power import Keeps, Loss, Trap
 from cluster.places.base import MountedDisk, Place, ProcessState, SupportsPowerCuts
 from cluster.plurals import counted
-from nemesis import step_signals
+from nemesis import other_services, step_signals
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Inapplicable
 from nemesis.kinds import POWER_CUT
@@ -38,10 +38,23 @@ async def require_data_on_disks(place: Place, nodes: Sequence[str]) -> None:
     mounted = [node for node in nodes if node in disks]
     written = dict(zip(mounted, await all_of(disks[node].written_elsewhere() for node in mounted), strict=True))
     if paths := sorted({path for paths in written.values() for path in paths}):
-        raise Inapplicable(
-            f"{', '.join(filter(written.get, written))} wrote to {', '.join(paths)}, {OFF_DISK}: list every directory"
-            " that a node keeps in `data`, and mount a tmpfs on the others"
-        )
+        writers = [node for node in written if written[node]]
+        remedy = "list every directory that a node keeps in `data`"
+        if set(writers).intersection(other_services.backends(place)):  # `data` applies only to nodes
+            remedy = "in the Compose file, mount a volume on every directory that is kept"
+        found = f"{', '.join(writers)} wrote to {', '.join(paths)}, {OFF_DISK}"
+        raise Inapplicable(f"{found}: {remedy}, and mount a tmpfs on the others")
+
+
+async def store_hint(place: Place, targets: Sequence[str]) -> str:
+    """Return a clause that names the backends with data, for a fault whose targets have none; otherwise ""."""
+    backends = other_services.backends(place)
+    if not backends or not isinstance(place, SupportsPowerCuts):
+        return ""
+    used = [name for name in (*targets, *backends) if (await place.disks()[name].activity()).used]
+    if not used or set(used).intersection(targets):
+        return ""
+    return f"; to reach the data, use `target: [{', '.join(used)}]`"
 
 
 class PowerCuts(ProcessFaults):
@@ -70,7 +83,7 @@ class PowerCuts(ProcessFaults):
         activities = dict(zip(disks, await all_of(disk.activity() for disk in disks.values()), strict=True))
         if not found and not any(activity.used for activity in activities.values()):
             await require_data_on_disks(self._place, fault.targets)
-            raise Inapplicable(f"{', '.join(disks)} {UNUSED_DISK}")
+            raise Inapplicable(f"{', '.join(disks)} {UNUSED_DISK}{await store_hint(self._place, fault.targets)}")
         if not all(activity.receives_syncfs for activity in activities.values()):
             found["syncfs"] = False
         calls = {node: activity.calls for node, activity in activities.items()}

@@ -59,6 +59,7 @@ class Agents:
         self.secret = secrets.token_hex(16)
         self._agents: dict[str, _Agent] = {}
         self._cuts = Cuts()
+        self._unproxied: frozenset[str] = frozenset()
         self._lossy = False  # whether packet loss has ever been enabled
         self._renewal: asyncio.Task[None] | None = None
 
@@ -90,12 +91,13 @@ class Agents:
         """Name the services that a node loses whenever it cannot hear a majority of the nodes."""
         self._cuts.backends = frozenset(addresses)
 
-    def set_other_services(self, names: Iterable[str]) -> None:
-        """Name the agents that have no node. Their links can be cut, but are neither proxied nor shaped."""
+    def set_other_services(self, names: Iterable[str], proxied: Iterable[str] = ()) -> None:
+        """Name the agents that have no node. Their links can be cut, and those of the `proxied` ones shaped."""
         self._cuts.other_services = frozenset(names)
+        self._unproxied = self._cuts.other_services.difference(proxied)
 
-    def _of_nodes(self) -> dict[str, _Agent]:
-        return {name: agent for name, agent in self._agents.items() if name not in self._cuts.other_services}
+    def _proxied(self) -> dict[str, _Agent]:
+        return {name: agent for name, agent in self._agents.items() if name not in self._unproxied}
 
     async def set_names(self, overrides: Mapping[str, Sequence[str]]) -> None:
         """Make these DNS names resolve to these addresses, or to none, in every container. Raises PlaceError."""
@@ -121,7 +123,7 @@ class Agents:
         """Proxy the node's links in its agent. Return the addresses at which the node reaches each port of its peers:
         their real ones if `transparent`. Raises PlaceError."""
         targets = {
-            port: {other: [agent.ports[port].host, agent.ports[port].port] for other, agent in self._of_nodes().items()}
+            port: {other: [agent.ports[port].host, agent.ports[port].port] for other, agent in self._proxied().items()}
             for port in self._agents[name].ports
         }
         opened = await self._ask(
@@ -135,7 +137,7 @@ class Agents:
 
     def direct(self, name: str) -> dict[str, dict[str, Address]]:
         """Return the unproxied addresses of the node's peers, by port name and peer."""
-        others = {other: agent for other, agent in self._of_nodes().items() if other != name}
+        others = {other: agent for other, agent in self._proxied().items() if other != name}
         return {
             port: {other: agent.ports[port] for other, agent in others.items()} for port in self._agents[name].ports
         }
@@ -150,7 +152,7 @@ class Agents:
         self._lossy = self._lossy or bool(losses)
         await self._apply()
         listed = [[*link, asdict(replace(shaping, loss=0.0))] for link, shaping in shapings.items()]
-        await all_of(self._ask(name, {"do": "shape", "shapings": listed}) for name in self._of_nodes())
+        await all_of(self._ask(name, {"do": "shape", "shapings": listed}) for name in self._proxied())
 
     async def reset_links(self, links: Collection[Link]) -> int:
         """Reset every connection that the links' sources opened, and return the count. Raises PlaceError."""
@@ -208,7 +210,7 @@ class Agents:
         target = self._agents[link.target].ports.get(port)
         if target is None:
             raise PlaceError(f"{link.target} has no port named {port}")
-        unproxied = link.target in self._cuts.other_services
+        unproxied = link.target in self._unproxied
         return relay(partial(self._dial, Link(link.source, link.source) if unproxied else link, port, target))
 
     def route_from_inside(self, name: str) -> AbstractAsyncContextManager[Address]:

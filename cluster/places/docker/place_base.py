@@ -80,6 +80,8 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         }
     )
     _networks: Networks
+    #: The services that the nodes depend on, which are equipped for faults as the nodes are.
+    _backends: Sequence[str] = ()
     _agent_image = image_build.NODES
 
     def __init__(self, system: System, nodes: Sequence[str], folder: Path) -> None:
@@ -108,7 +110,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
                 raise PlaceError(f"the clean-up process could not be started: {problem}") from problem
             image = await engine.call("the image", image_build.ensure, engine.client, logger.info, self._agent_image)
             await self._launch(Containers(engine, self.run, self._folder, image))
-            for node in self.nodes:
+            for node in (*self.nodes, *self._backends):
                 self._open_clock(node)
             await asyncio.shield(asyncio.gather(*self._opening_clocks))
             if Capability.HOST_CLIENTS in self._equipment:
@@ -124,8 +126,8 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         """Set `_networks` and `_nodes`, and start every node."""
 
     async def _proxy_links(self) -> None:
-        """Route traffic between nodes through their agents' proxies, if the run has faults such as link delays."""
-        for node in self.nodes if self._equipment & SHAPING else ():
+        """Route traffic among nodes and backends through their agents' proxies, if the run has faults like delays."""
+        for node in (*self.nodes, *self._backends) if self._equipment & SHAPING else ():
             await self._agents.proxy_links(node, framed=Capability.SHAPE_FRAMES in self._equipment, transparent=True)
 
     def client_address(self, node: str) -> Address:

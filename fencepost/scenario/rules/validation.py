@@ -388,7 +388,6 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
         roles, has_leader = fault_plan.roles(scenario), fault_plan.has_leader(scenario)
     except UnknownNameError:
         return
-    nodes = scenario.node_names()
     if scenario.recovery == RECOVER_QUORUM and Capability.KILL not in capabilities:
         remedy = "all, or a place that can kill nodes, such as local"
         yield RuleViolation("recovery", f"quorum at the place {scenario.place}", remedy, ("place",))
@@ -407,11 +406,11 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
             found = f"{memory} bytes at the place {scenario.place}"
             yield RuleViolation(f"{path}.memory", found, remedy, (path, "place"))
         known = (scenario.workload.clients, lacking, ports, files, roles, has_leader)
-        if named := other_services.named(spec, services):
-            yield from _service_fault(spec, named[0], path)
-        for problem in validate(
-            spec, (*nodes, *services) if named else nodes, scenario.time_limit_ns, capabilities, *known
-        ):
+        for service in other_services.named(spec, services):
+            if violation := _service_fault(spec, service, path, is_backend=service in scenario.backends()):
+                yield violation
+                break
+        for problem in validate(spec, _hosts(scenario, spec), scenario.time_limit_ns, capabilities, *known):
             rests_on: tuple[str, ...] = (path, "nodes", "time_limit", "place", "library", "roles")
             if problem.field == "target" and spec.fault in KINDS and KINDS[spec.fault].aims is TargetType.CLIENTS:
                 rests_on += ("workload.clients", "workload.steps")
@@ -420,15 +419,31 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
             yield RuleViolation(f"{path}.{problem.field}", problem.found, remedy, rests_on)
 
 
-def _service_fault(spec: FaultSpec, service: str, path: str) -> Iterator[RuleViolation]:
-    """Reject what a fault cannot do to a service that is not a node."""
+def _hosts(scenario: Scenario, spec: FaultSpec) -> Sequence[str]:
+    """Return the nodes, and the other services too unless the fault chooses among the nodes."""
+    nodes, services = scenario.node_names(), scenario.other_services()
+    if other_services.named(spec, services):
+        return (*nodes, *services)
+    of_links = spec.fault in KINDS and KINDS[spec.fault].aims is TargetType.LINKS
+    if of_links and len(nodes) == 1 and spec.partition_shape is None:  # a lone node has links to its backends
+        return (*nodes, *scenario.backends())
+    return nodes
+
+
+def _service_fault(spec: FaultSpec, service: str, path: str, *, is_backend: bool) -> RuleViolation | None:
+    """Return what the fault cannot do to a service that is not a node, if anything."""
     found = f"for {service}, which is not a node"
-    if spec.fault not in other_services.KINDS:
-        yield RuleViolation(f"{path}.fault", f"{spec.fault} {found}", f"one of {', '.join(other_services.KINDS)}")
-    elif spec.shape not in (None, "one"):
-        yield RuleViolation(f"{path}.shape", f"{spec.shape} {found}", "the shape one, or `cuts`")
-    elif spec.linked_clients:
-        yield RuleViolation(f"{path}.cuts", f"a client's link together with a cut {found}", "separate faults")
+    if spec.fault not in other_services.BACKEND_KINDS:
+        remedy = "a node, or a fault of the service's process, links, disk or clock"
+        return RuleViolation(f"{path}.fault", f"{spec.fault} {found}", remedy)
+    if spec.fault not in other_services.KINDS and not is_backend:
+        remedy = f"{service} in the nodes' `depends_on` if they use it, or one of {', '.join(other_services.KINDS)}"
+        return RuleViolation(f"{path}.fault", f"{spec.fault} {found} or a service that the nodes depend on", remedy)
+    if spec.shape not in (None, "one", "one-way"):  # the others are about a majority of the nodes
+        return RuleViolation(f"{path}.shape", f"{spec.shape} {found}", "the shape one or one-way, or `cuts`")
+    if spec.linked_clients:
+        return RuleViolation(f"{path}.cuts", f"a client's link together with a cut {found}", "separate faults")
+    return None
 
 
 def _client_links(scenario: Scenario) -> Iterator[RuleViolation]:

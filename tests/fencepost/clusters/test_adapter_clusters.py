@@ -95,7 +95,7 @@ def test_nodes_are_named_by_service_or_by_position():
         ("fault: partition, cuts: [[front, n2]]", None),
         ("fault: kill, target: [absent]", "no node absent"),
         ("fault: delay, delay: 1s, target: [front]", "not a node"),
-        ("fault: partition, shape: one-way, target: [front]", "not a node"),
+        ("fault: partition, shape: majority-minority, target: [front]", "not a node"),
     ],
 )
 def test_other_services_can_be_killed_and_partitioned_by_name(fields, complaint):

@@ -57,14 +57,15 @@ def hazards(service: Document) -> Iterator[str]:
             yield f"{path} writable"
 
 
-def set_apart(project: Document, nodes: Collection[str]) -> None:
-    """Mark the directories that only one of the services `nodes` mounts, so that each gets a volume of its own."""
+def set_apart(project: Document, nodes: Collection[str], backends: Collection[str] = ()) -> None:
+    """Mark the directories that only one node, or else only one backend, mounts. Each gets a volume of its own."""
     binds = [(name, mount) for name, service in project["services"].items() for mount in _binds(service)]
     writable = [(name, _source(mount), mount) for name, mount in binds if not mount.get("read_only")]
     for name, source, mount in writable:
-        users = {other for other, one in binds if other in nodes and _source(one) == source}
+        owners = nodes if name in nodes else {*nodes, *backends}
+        users = {other for other, one in binds if other in owners and _source(one) == source}
         # A job may yet create a file there.
-        awaited = any(other not in nodes and outer in source.parents for other, outer, _ in writable)
+        awaited = any(other not in owners and outer in source.parents for other, outer, _ in writable)
         encloses = any(source in _source(one).parents for _, one in binds)
         if users == {name} and not encloses and (source.is_dir() or not (source.exists() or awaited)):
             mount[_APART] = True

@@ -112,6 +112,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._jobs = setup_jobs.SetupJobs(self._project["services"], jobs, possible_jobs)
         #: The tiers whose services have an agent as the nodes do, so that faults can name them.
         self.tiers = tuple(tier for tier in found if tier.takes_faults)
+        self._backends = [name for tier in self.tiers if tier.is_backend for name in tier.services]
         self._services |= {name: name for tier in self.tiers for name in tier.services}
         with contextlib.closing(engine.connect()) as client, engine.explained("an image could not be inspected"):
             if deployment.previous is not None:
@@ -183,7 +184,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         )
         self._networks = replace(laid_out, by_node={node: laid_out.by_node[node] for node in self.nodes})
         self._agent_containers = {host: one.container for host, one in laid_out.by_node.items()}
-        self._agents.set_other_services(others := self._services.keys() - self.nodes)
+        self._agents.set_other_services(others := self._services.keys() - self.nodes, self._backends)
         await self._names.open({host: one.inner.host for host, one in laid_out.by_node.items()})
         for field, asker in (("leader", self._leader), ("replica", self._replica)):
             if asker is not None and asker.probe.port and not self._networks.direct:
@@ -193,16 +194,15 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             self._status_addresses[node] = await self._relays.enter_async_context(self._agents.route_from_inside(node))
         agents = {self._services[node]: (node, str(one.container.id)) for node, one in self._networks.by_node.items()}
         if self._equipment & DISK_FAULTS:
-            mounts.set_apart(self._project, self._node_services)
+            mounts.set_apart(self._project, self._node_services, self._backends)
         filled = await containers.engine.call(
             "a mount was not copied", mounts.fill_enclosing, containers, self._project
         )
         hosted = {name: str(self._agent_containers[name].id) for name in others}
         derived, copies = isolation.derive(self._project, agents, laid_out.name, containers.labels(), filled, hosted)
         if self._equipment & DISK_FAULTS:
-            await self._disks.attach(
-                containers.engine, derived, dict(zip(self.nodes, self._node_services, strict=True))
-            )
+            nodes = dict(zip(self.nodes, self._node_services, strict=True))
+            await self._disks.attach(containers.engine, derived, nodes, self._backends)
         upgrading = self._upgrades if Capability.REPLACE_IMAGES in self._equipment else None
         successors = {} if upgrading is None else upgrading.start_on_previous(derived)
         self._checks.take_over(derived, self._services.values())
@@ -466,6 +466,8 @@ def _summary(loaded: Document, deployment: Deployment, client_ports: Mapping[str
     )
     yield f"nodes: {', '.join(nodes)}"
     yield from (f"{tier.role}: {', '.join(tier.services)}" for tier in deployment.tiers[1:])
+    if backends := ", ".join(deployment.backends()):
+        yield f"the nodes depend on {backends}"
     jobs = (name for tier in deployment.tiers if tier.role is Role.JOB for name in tier.services)
     if awaited := ", ".join(setup_jobs.awaited(loaded["services"], jobs)):
         remedy = "give a service that never ends `restart: unless-stopped`"

@@ -109,6 +109,16 @@ def image_name_of(service: Document) -> str:
     return split_reference(service.get("image", ""))[0].rpartition("/")[2]
 
 
+def described(services: Services, group: Sequence[str]) -> set[str]:
+    """Return the words that the name, image or program of every service in the group has."""
+
+    def words(name: str) -> set[str]:
+        program = next(iter(command_line(services[name])), "").rpartition("/")[2]
+        return {*words_of(f"{name} {image_name_of(services[name])} {program}")}
+
+    return set.intersection(*map(words, group))
+
+
 def compatible_with(system: str) -> set[str]:
     """Return the names of the servers that speak the system's protocol, if there are several."""
     return {name for names in _COMPATIBLE if names & family_of(system) for name in names}

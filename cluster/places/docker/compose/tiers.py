@@ -7,6 +7,7 @@ A Compose file does not say what its services are for, so this module goes by co
    in a number or a replication role, as pg1 and pg2 or redis-master and redis-replica do.
 3. A group is a balancer or a coordination cluster if its name, image or program says so.
 4. The nodes are the only group that fits the system. If several might, none is chosen and the user is asked.
+5. The groups that the nodes depend on are marked, by the rules in `backends`.
 
 The result is printed before a run, and `services` overrides the choice of nodes.
 """
@@ -17,12 +18,13 @@ from collections.abc import Collection, Sequence
 from itertools import chain
 
 from cluster.container_spec import Role, Tier
+from cluster.places.docker.compose import backends
 from cluster.places.docker.compose.clients import Clients
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.programs import (
     Services,
-    command_line,
     compatible_with,
+    described,
     family_of,
     image_name_of,
     image_of,
@@ -44,8 +46,12 @@ _WITH_SENTINELS = "redis-sentinel"
 def of(services: Services, nodes: Sequence[str], system: str) -> tuple[Tier, ...]:
     """Return the tiers of a project whose nodes are known, beginning with those."""
     rest = [[name for name in group if name not in nodes] for group in groups(services, system)]
-    found = [Tier(Role.NODES, tuple(nodes)), *(Tier(role(services, one), tuple(one)) for one in rest if one)]
-    jobs = Clients(services, system).jobs
+    rest = [group for group in rest if group]
+    clients = Clients(services, system)
+    needed = backends.among(services, nodes, [group for group in rest if clients.others.isdisjoint(group)])
+    found = [Tier(Role.NODES, tuple(nodes))]
+    found += [Tier(role(services, group), tuple(group), is_backend=group[0] in needed) for group in rest]
+    jobs = clients.jobs
     sidecars = [name for name, one in services.items() if _is_sidecar(one) and scale(one) and name not in jobs]
     found += [Tier(Role.SIDECAR, tuple(sorted(sidecars))), Tier(Role.JOB, tuple(sorted(jobs.difference(nodes))))]
     return tuple(sorted((tier for tier in found if tier.services), key=lambda tier: list(Role).index(tier.role)))
@@ -73,7 +79,7 @@ def _named_after(services: Services, found: Sequence[list[str]], system: str) ->
 
     def words(group: Sequence[str]) -> Collection[str]:
         # A lone image such as cp-zookeeper counts, but not one such as redis-exporter.
-        return _described(services, group) if group[1:] else words_of(image_name_of(services[group[0]]))[-1:]
+        return described(services, group) if group[1:] else words_of(image_name_of(services[group[0]]))[-1:]
 
     return (
         [group for group in found if image_name_of(services[group[0]]) in family]
@@ -128,21 +134,11 @@ def groups(services: Services, system: str) -> list[list[str]]:
 
 def role(services: Services, group: Sequence[str]) -> Role:
     """Return the role of a group that is not the nodes."""
-    words = _described(services, group)
+    words = described(services, group)
     if words & _BALANCERS and "exporter" not in words:
         return Role.BALANCER
     sentinels = all(is_sentinel(name, services[name]) for name in group)
     return Role.COORDINATION if sentinels or (words & _COORDINATORS and "exporter" not in words) else Role.OTHER
-
-
-def _described(services: Services, group: Sequence[str]) -> set[str]:
-    """Return the words that the name, image or program of every service in the group has."""
-
-    def words(name: str) -> set[str]:
-        program = next(iter(command_line(services[name])), "").rpartition("/")[2]
-        return {*words_of(f"{name} {image_name_of(services[name])} {program}")}
-
-    return set.intersection(*map(words, group))
 
 
 def _is_sidecar(service: Document) -> bool:
