@@ -66,7 +66,9 @@ class Measurements:
             if fault.took_effect and outages([fault.kind]) and self._measured[_crashes(fault.kind)] < MEASURED_AFTER:
                 self._measure(fault, grants, timeline)
         walks = attempt.case.scenario.nemesis
-        if timeline.final is not None and any(("steps", FAILOVERS) in walk.options for walk in walks):
+        # A bug that shows in every failover ends each such period early, and must not keep the search from the others.
+        is_enough = timeline.final is not None or self._probed == {True, False}
+        if is_enough and any(("steps", FAILOVERS) in walk.options for walk in walks):
             self.has_failover = True
         if not (attempt.violated or attempt.violations or attempt.doubts or attempt.gap):
             self.outage_s = max(self.outage_s, _longest_silence_s(grants))

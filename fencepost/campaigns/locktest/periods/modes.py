@@ -56,7 +56,9 @@ class Mode:
 _OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE
 _SLOW_OUTAGES = *_OUTAGES, *SLIGHT
 _UNSYNCED = kinds.POWER_CUT, kinds.DISK_STALL
-#: Measures a failover. Its cuts outlast the lease, while holders renew and check.
+#: Measures a failover for each kind, and waits for no lease. The other modes need that time to judge an outage.
+FIRST_FAILOVERS = Mode(kinds.FAILOVERS, 2, _OUTAGES)
+#: Its cuts outlast the lease, while holders renew and check.
 FAILOVERS = Mode(kinds.FAILOVERS, 5, _SLOW_OUTAGES, brief_lease=True)
 CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
 #: Ends once each of the `races` has run.
@@ -83,5 +85,5 @@ HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, coun
 _PLAIN = ROTATIONS, SITUATIONS, CRASHES
 #: A search runs the opening, and then repeats the lap. Modes for one sort of cluster stay together, since there may be
 #: room for only one.
-OPENING = RACES, LEASES, *_PLAIN
+OPENING = RACES, FAILOVERS, LEASES, *_PLAIN
 LAP = RACES, EXPIRIES, RACES, LEASES, EPOCHS, HINDRANCES, EPOCHS, HINDRANCES, *_PLAIN, *_PLAIN

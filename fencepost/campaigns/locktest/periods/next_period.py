@@ -2,7 +2,7 @@
 
 1. The search begins with a brief period without faults, to see that the lock works at all.
 2. Until a failover has been measured, a period has only whole failovers.
-3. Then the periods follow the order of `modes`.
+3. Then the periods follow the order of `modes`. The first races leave time to see a lease expire.
 4. After a period with a short lease, one without faults demands the keys that were abandoned.
 """
 
@@ -23,6 +23,7 @@ from fencepost.campaigns.locktest.periods.abandoned_keys import Abandoned, Aband
 from fencepost.campaigns.locktest.periods.bounds import Measurements
 from fencepost.campaigns.locktest.periods.modes import Mode
 from fencepost.campaigns.locktest.periods.recorded_moves import RecordedMoves
+from fencepost.campaigns.locktest.periods.running_counts import RunningCounts
 from fencepost.campaigns.locktest.periods.situation_counts import SituationCounts
 from fencepost.scenario import Scenario
 from nemesis.kinds import RANDOM
@@ -34,6 +35,8 @@ RANDOM_FAULTS = "random faults"
 CLUSTER_PERIODS_MAX = 25
 #: A violation shows only when its period is judged.
 PERIOD_S_MAX = 150
+#: The time to start a period's clients, read its keys back and judge it.
+PERIOD_OVERHEAD_S = 8
 
 
 @dataclass(slots=True, eq=False)
@@ -54,6 +57,8 @@ class Cluster:
     #: The mode of its latest period with faults.
     mode: Mode | None = None
     last_moves: RecordedMoves | None = None
+    #: What its current period has done, until the search's totals have that.
+    running: RunningCounts | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +104,9 @@ class Chooser:
     ) -> Period:
         """Return a period of at most `seconds`. It prefers kinds not yet `tried`, and has those to try `again`."""
         draws = self._draws(cluster, number)
-        mode = self._next_mode(cluster, number)
+        mode = self._next_mode(cluster, number, seconds)
+        if modes.FAILOVERS in self.due and not cluster.is_trial:
+            seconds -= self._short_leases_s
         # A replay must have all its kinds in time, or it would show nothing.
         untried = [kind for kind in cluster.kinds if self._replays and kind not in tried]
         drawn = *mode.draw_kinds(cluster.kinds, draws, tried), *again, *untried
@@ -113,16 +120,33 @@ class Chooser:
             return _without_faults(scenario)
         return Period(Case(RANDOM_FAULTS, f"random faults ({', '.join(named)})", scenario, cause_of=_cause), mode)
 
-    def _next_mode(self, cluster: Cluster, number: int) -> Mode:
+    def _next_mode(self, cluster: Cluster, number: int, seconds: float) -> Mode:
         if cluster.is_trial and number == 1 and self._suspect is not None:
             return self._suspect
-        if outages(cluster.kinds) and not self.measurements.has_failover:
+        if not outages(cluster.kinds):
+            self._drop_failovers()
+        elif not self.measurements.has_failover:
+            # A replay, or a search of so many periods, may end before the short leases would come.
+            search = self._plan.subject.spec.search
+            is_open_ended = not (self._replays or (search and search.periods))
+            if is_open_ended and seconds >= 2 * self._short_leases_s:
+                return modes.FIRST_FAILOVERS
+            self._drop_failovers()
             return modes.FAILOVERS
         mode = next(mode for mode in self.due if cluster.is_equipped in (None, mode.is_equipped))
         self.due.remove(mode)
         if not any(other.is_equipped == mode.is_equipped for other in self.due):
             self.due += self._fitting(modes.LAP)
         return mode
+
+    def _drop_failovers(self) -> None:
+        self.due = [mode for mode in self.due if mode != modes.FAILOVERS]
+
+    @property
+    def _short_leases_s(self) -> float:
+        """About how long three failovers with short leases take, and the demand of their abandoned keys."""
+        lease_s = 2 * self._plan.subject.spec.lease_ms / 1000
+        return 3 * self.measurements.usual_failover_s + 2 * (lease_s + PERIOD_OVERHEAD_S)
 
     def _fitting(self, order: Sequence[Mode]) -> list[Mode]:
         return [mode for mode in order if mode.nodes_min <= len(self._plan.nodes)]

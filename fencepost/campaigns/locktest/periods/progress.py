@@ -29,15 +29,20 @@ class SearchProgress(CaseProgress):
             return "  ".join([*parts, self.doing or "waiting for the servers to start"])
         totals = searcher.totals
         clusters = list(searcher.clusters)
-        # The totals grow only when a period ends, so a rate would seem to fall during each.
-        checked = [counted(totals.faults.total(), "fault"), counted(totals.calls, "call")]
-        if totals.leader_changes:
-            checked.append(counted(totals.leader_changes, "leader change"))
-        parts += [counted(len(clusters), "cluster"), f"checked: {', '.join(checked)}"]
+        running = [counts for one in clusters if (counts := one.running)]
+        for counts in running:
+            counts.update()
+        faults = totals.faults.total() + sum(counts.faults for counts in running)
+        calls = totals.calls + sum(counts.calls for counts in running)
+        parts += [counted(len(clusters), "cluster"), f"{counted(faults, 'fault')}, {counted(calls, 'call')}"]
         if self.bugs:
             parts.append(counted(self.bugs, "bug"))
         if any(one.is_trial for one in clusters):
             parts.append("confirming a bug")
+        elif all(one.booting for one in clusters):
+            parts.append("starting the nodes")
+        elif move := next((counts.move for counts in running if counts.move), ""):
+            parts.append(f"now: {move}")
         return "  ".join(parts)
 
 

@@ -39,11 +39,12 @@ from fencepost.campaigns.locktest.periods.abandoned_keys import AbandonedKeys
 from fencepost.campaigns.locktest.periods.next_period import CLUSTER_PERIODS_MAX, Chooser, Cluster, Period
 from fencepost.campaigns.locktest.periods.periods import SHORTEST_S
 from fencepost.campaigns.locktest.periods.reduction import TRIAL_PERIODS, Kinds, listed
+from fencepost.campaigns.locktest.periods.running_counts import RunningCounts
 from fencepost.campaigns.locktest.periods.search_log import SearchLog, kinds_until
 from fencepost.campaigns.locktest.periods.totals import Totals
 from fencepost.campaigns.locktest.planning import machine_gaps
 from fencepost.campaigns.locktest.planning.state import LockTestState
-from fencepost.campaigns.locktest.running.case_executor import Executor
+from fencepost.campaigns.locktest.running.case_executor import Ending, Executor
 from fencepost.results.gap import Gap, Kind
 from fencepost.results.lock_test import EXPIRY, FULL_CRASH
 from fencepost.scenario import Scenario
@@ -226,10 +227,11 @@ class Searcher:
             is_repeat = bool(self._state.log.of(case.name))
             self._unfinished[case.name] = cluster
             cluster.is_at_full_rate = case.scenario.workload.rate >= FULL_RATE
-            record = partial(process.record, earlier=[*cluster.last_calls, *period.demands])
+            record = partial(_record, cluster, process, earlier=[*cluster.last_calls, *period.demands])
             attempt = await self._executor.run(case, record, own_keys=False)
             del self._unfinished[case.name]
             self.totals.add(attempt)
+            cluster.running = None
             self._chooser.learn(cluster, period, attempt)
             is_by_design = False
             try:
@@ -351,6 +353,13 @@ class Searcher:
             omissions.note(missing)
         if shortfall := self.totals.shortfall(self.plan.subject.promises, with_faults=self.spec.kinds != ()):
             self.problems.append(Gap(Kind.TOO_LITTLE, shortfall))
+
+
+async def _record(
+    cluster: Cluster, process: worker.Worker, scenario: Scenario, folder: RunFolder, *, earlier: Sequence[Event]
+) -> Ending:
+    cluster.running = RunningCounts(folder.history)
+    return await process.record(scenario, folder, earlier=earlier)
 
 
 def _may_be_damaged(attempt: Attempt) -> bool:
