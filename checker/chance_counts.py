@@ -13,6 +13,9 @@ from dataclasses import dataclass, field, replace
 ONE_HOLDER, TOKENS, LOST_LOCK = GUARANTEES = "one holder", "tokens grow", "loss noticed"
 #: Counted beside the kinds of fault. `NO_FAULT` is a history without any, and `ANY` has each call of the others once.
 FAILOVER, FULL_CRASH, NO_FAULT, ANY = "failover", "crash of all nodes", "no fault", "any"
+#: Also counted beside them: what a fault did to the nodes' store. In an outage, it is paused or cut off.
+OF_STORES = "store crash", "store power cut", "store outage", "store clock jump"
+STORE_CRASH, STORE_POWER, STORE_OUTAGE, STORE_CLOCK = OF_STORES
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,5 +97,5 @@ def of_exclusion(chances: Chances, kind: str = ANY) -> Count:
 
 def undecided(chances: Chances) -> dict[str, Count]:
     """Return the kinds of fault after which second holders were exempted without proof, and none had a chance."""
-    counts = {kind: fault[ONE_HOLDER] for kind, fault in chances.items() if kind != ANY}
+    counts = {kind: fault[ONE_HOLDER] for kind, fault in chances.items() if kind not in (ANY, *OF_STORES)}
     return {kind: count for kind, count in counts.items() if count.unproven and not count.chances}

@@ -9,11 +9,29 @@ from __future__ import annotations
 from collections.abc import Iterator
 from enum import Enum
 
-from checker.chance_counts import FAILOVER, FULL_CRASH, NO_FAULT, Chances, FaultCounts
+from checker.chance_counts import (
+    FAILOVER,
+    FULL_CRASH,
+    NO_FAULT,
+    STORE_CLOCK,
+    STORE_CRASH,
+    STORE_OUTAGE,
+    STORE_POWER,
+    Chances,
+    FaultCounts,
+)
 from checker.faults.traits import Row, traits
 from checker.promises import Promises
 
-_ROWS = {NO_FAULT: Row.NO_FAULT, FAILOVER: Row.FAILOVERS, FULL_CRASH: Row.FULL_CRASHES}
+_ROWS = {
+    NO_FAULT: Row.NO_FAULT,
+    FAILOVER: Row.FAILOVERS,
+    FULL_CRASH: Row.FULL_CRASHES,
+    STORE_CRASH: Row.STORE_CRASHES,
+    STORE_POWER: Row.STORE_POWER,
+    STORE_OUTAGE: Row.STORE_OUTAGES,
+    STORE_CLOCK: Row.STORE_CLOCKS,
+}
 
 
 class Promise(Enum):
@@ -42,6 +60,10 @@ class Promise(Enum):
     FULL_CRASHES = "full-crashes", "a lock survives a crash of all nodes", "", Row.FULL_CRASHES
     CLOCKS = "clock-jumps", "a lock survives a jump of a node's clock", "", Row.CLOCKS
     POWER = "power-cuts", "a lock survives a power cut", "", Row.POWER
+    STORE_CRASHES = "store-crashes", "a lock survives a crash of the store", "", Row.STORE_CRASHES
+    STORE_POWER = "store-power-cuts", "a lock survives a power cut of the store", "", Row.STORE_POWER
+    STORE_OUTAGES = "store-outages", "a lock survives an unreachable store", "", Row.STORE_OUTAGES
+    STORE_CLOCKS = "store-clock-jumps", "a lock survives a jump of the store's clock", "", Row.STORE_CLOCKS
     STOPS = "clean-restarts", "a lock survives a clean restart", "", Row.STOPS
     CLIENT_KILLS = "client-kills", "a killed client does no harm", "", Row.CLIENT_KILLS
     CLIENT_PAUSES = "client-pauses", "a paused client does no harm", "", Row.CLIENT_PAUSES
@@ -80,15 +102,14 @@ def rules_of(promises: Promises, *, nodes: int, renews: bool, checks: bool) -> I
         yield Promise.MINORITY
 
 
-def survivals_of(promises: Promises, *, nodes: int, has_leader: bool) -> Iterator[Promise]:
+def survivals_of(promises: Promises, *, nodes: int, has_leader: bool, has_store: bool = False) -> Iterator[Promise]:
     """Yield the faults that a lock on so many nodes promises to survive. A lock on files has no nodes."""
     yield from (Promise.CLIENT_KILLS, Promise.CLIENT_PAUSES, Promise.REQUESTS)
     if not nodes:
         return
-    # Tokens exist to fence off the holders that a restart forgets, so they must survive it even if locks need not.
-    if "restart" in promises.survives or promises.tokens != "none":
+    if _survives_crash(promises):
         yield Promise.FULL_CRASHES if nodes > 1 else Promise.KILLS
-    if "restart" in promises.survives and promises.fsync != "deferred":
+    if _survives_power_cut(promises):
         yield Promise.POWER
     if nodes > 1 and "minority" in promises.survives:
         yield from (Promise.KILLS, Promise.PARTITIONS, Promise.PAUSES, Promise.STOPS)
@@ -96,6 +117,28 @@ def survivals_of(promises: Promises, *, nodes: int, has_leader: bool) -> Iterato
         yield Promise.FAILOVERS
     if promises.clock == "monotonic":
         yield Promise.CLOCKS
+    if has_store:
+        yield from store_survivals_of(promises)
+
+
+def store_survivals_of(promises: Promises) -> Iterator[Promise]:
+    """Yield the faults of the nodes' store that a lock promises to survive. It need not serve meanwhile."""
+    if _survives_crash(promises):
+        yield Promise.STORE_CRASHES
+    if _survives_power_cut(promises):
+        yield Promise.STORE_POWER
+    yield Promise.STORE_OUTAGES
+    if promises.clock == "monotonic":
+        yield Promise.STORE_CLOCKS
+
+
+def _survives_crash(promises: Promises) -> bool:
+    # Tokens exist to fence off the holders that a restart forgets, so they must survive it even if locks need not.
+    return "restart" in promises.survives or promises.tokens != "none"
+
+
+def _survives_power_cut(promises: Promises) -> bool:
+    return "restart" in promises.survives and promises.fsync != "deferred"
 
 
 def row_of(kind: str) -> Row:

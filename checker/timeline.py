@@ -135,6 +135,8 @@ class Timeline:
     #: The calls that were made beside the workload, and how many connections a client had for two locks.
     witnessed: tuple[Call, ...] = ()
     connections: int | None = None
+    #: Whether the nodes keep their state in another service, such as a database.
+    has_store: bool = False
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -151,6 +153,11 @@ class Timeline:
     def other_services(self, fault: Fault) -> tuple[str, ...]:
         """Return the names in a fault's targets and cuts that are not nodes, such as a balancer."""
         return _names(self.details.get(fault.id, {}).get("services"))
+
+    def stores(self, fault: Fault) -> tuple[tuple[str, ...], ...]:
+        """Return all members of each store that a fault touched, directly or through a link."""
+        stores = self.details.get(fault.id, {}).get("stores")
+        return tuple(map(_names, stores)) if isinstance(stores, list) else ()
 
     def with_attempts(self) -> Timeline:
         """Return a timeline that includes faults that were started and then undone, as they may have had an effect."""
@@ -212,6 +219,7 @@ class TimelineBuilder:
         self._entries: set[str] = set()
         self._witnessed: list[Event] = []
         self._connections: int | None = None
+        self._has_store = False
         for event in events:
             if event.process == NEMESIS:
                 self.add(event)
@@ -243,6 +251,7 @@ class TimelineBuilder:
             self.phases.append(Phase(event.time, str(value.get("name"))))
             self._clients = max(0, _whole(value.get("clients")) or 0) or self._clients
             self._nodes = _whole(value.get("nodes")) or self._nodes
+            self._has_store |= bool(value.get("stores"))
             self._final = event.index if value.get("name") == "final" else self._final
         elif event.f == WITNESS:
             self._witnessed.append(event)
@@ -299,6 +308,7 @@ class TimelineBuilder:
             unanswered=tuple(self._unanswered),
             witnessed=tuple(calls_in(self._witnessed)),
             connections=self._connections,
+            has_store=self._has_store,
         )
 
 

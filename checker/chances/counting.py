@@ -70,8 +70,11 @@ class Counting:
         reused[NO_FAULT] = len({call.key for call in self._operations[:FIRST_CALLS] if is_answered(call)})
         counts: defaultdict[tuple[str, str], Count] = defaultdict(Count)
         counted = set()
+        challenges: defaultdict[str, set[int]] = defaultdict(set)
         # Several locks of a semaphore, or several faults of one kind, can have the same call.
         for chance in self.chances():
+            for kind in _survived(chance):
+                challenges[kind].add(chance.call.index)
             for kind in _kinds(chance.occasion):
                 if (kind, chance.guarantee, chance.call.index) not in counted:
                     counted.add((kind, chance.guarantee, chance.call.index))
@@ -83,7 +86,7 @@ class Counting:
         whole = ANY if times else NO_FAULT
         first = self._operations[:RULE_CALLS]
         promises = PromiseCounts(first, self._holders, self._occasions, self._exemptions, self._checked)
-        return by_kind | {whole: replace(by_kind[whole], promises=promises.by_key(self._plan, by_kind))}
+        return by_kind | {whole: replace(by_kind[whole], promises=promises.by_key(self._plan, by_kind, challenges))}
 
     def chances(self) -> Iterator[Chance]:
         """Yield each call whose answer could have been wrong, once for each fault that it counts for."""
@@ -152,6 +155,13 @@ class Counting:
 
 def _kinds(occasion: Occasion | None) -> tuple[str, ...]:
     return (NO_FAULT,) if occasion is None else (*occasion.kinds, ANY)
+
+
+def _survived(chance: Chance) -> list[str]:
+    """Return the kinds of fault for which the chance tests the promise that a lock survives them."""
+    if chance.occasion is None or chance.guarantee != ONE_HOLDER or not chance.counted.chances:
+        return []
+    return [kind for kind in chance.occasion.kinds if kind != chance.occasion.misses]
 
 
 def _by_key(operations: Sequence[Operation]) -> list[list[Operation]]:

@@ -6,11 +6,11 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from checker.chance_counts import FAILOVER, FULL_CRASH, Count
+from checker.chance_counts import FAILOVER, FULL_CRASH, STORE_CLOCK, STORE_CRASH, STORE_OUTAGE, STORE_POWER, Count
 from checker.events import Event
 from checker.faults import affected_clients
 from checker.faults.fault_scope import FOREVER, nanoseconds
-from checker.faults.traits import Exit, Topology, traits
+from checker.faults.traits import Exit, Row, Topology, traits
 from checker.intervals import IntervalIndex
 from checker.operations import OPEN, Operation
 from checker.timeline import Timeline
@@ -31,6 +31,8 @@ class Occasion(NamedTuple):
     healed: int
     clients: frozenset[int] | None = None
     fault: Fault | None = None
+    #: The one of its `kinds` whose promise it does not test, because that is about nodes and it hit other services.
+    misses: str | None = None
 
     def overlaps(self, start_ns: int, end_ns: int) -> bool:
         if self.fault is None:
@@ -82,7 +84,32 @@ class Occasions:
             healed = OPEN if fault.end is None else fault.end
             clients = affected_clients.affected_by(fault)
             time_ns = self._events[bisect_left(self._events, in_effect, key=lambda event: event.index)].time
-            yield Occasion(kinds, fault.start, in_effect, time_ns, healed, clients, fault)
+            of_store = tuple(self._of_store(fault))
+            # A power cut matters where the data is, and nodes with a store may have none.
+            misses = None if self._hits_nodes(fault) or STORE_POWER in of_store else fault.kind
+            yield Occasion((*kinds, *of_store), fault.start, in_effect, time_ns, healed, clients, fault, misses)
+
+    def _hits_nodes(self, fault: Fault) -> bool:
+        """Return whether a fault hit anything but other services and the links to them."""
+        services = set(self._timeline.other_services(fault))
+        hit = fault.cuts or [(target,) for target in fault.targets]
+        return not services or any(map(services.isdisjoint, hit))
+
+    def _of_store(self, fault: Fault) -> Iterator[str]:
+        """Yield what a fault did to a store. A member that crashes alone gets its data back from the others."""
+        stores = self._timeline.stores(fault)
+        if not stores:
+            return
+        row = traits(fault.kind).row
+        hits_all_members = any(set(members) <= set(fault.targets) for members in stores)
+        if row in (Row.KILLS, Row.POWER) and hits_all_members:
+            yield STORE_CRASH
+        if row is Row.POWER and hits_all_members:
+            yield STORE_POWER
+        if row in (Row.PARTITIONS, Row.PAUSES) and self._timeline.details[fault.id].get("outage"):
+            yield STORE_OUTAGE
+        if row is Row.CLOCKS:
+            yield STORE_CLOCK
 
     def _failovers(self) -> Iterator[Occasion]:
         """Yield the changes of leader. A new leader is seen late, so each begins with the fault that preceded it."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice
 
 from checker.chance_counts import ANY, NO_FAULT, ONE_HOLDER, TOKENS, Chances
@@ -42,17 +42,19 @@ class PromiseCounts:
         self._keys = [KeyCalls(calls, exemptions) for calls in grouped(operations, lambda call: call.key).values()]
         self._rules = [KeyRules(key, holders, exemptions) for key in self._keys]
 
-    def by_key(self, plan: Plan, chances: Chances) -> dict[str, int]:
-        """Return the chances of each promise, given those of each kind of fault."""
+    def by_key(self, plan: Plan, chances: Chances, challenges: Mapping[str, Collection[int]]) -> dict[str, int]:
+        """Return each promise's chances, given those of each kind of fault, and the calls that test its survival."""
         promises = self._exemptions.promises
         nodes = self._exemptions.impacts.servers if plan.has_servers else 0
         calls = {*plan.offers, *(call.f for call in self._operations)}
         counts = {}
         for rule in rules_of(promises, nodes=nodes, renews="renew" in calls, checks=LOST in plan.offers):
             counts[rule.key] = self._of_rule(rule, chances)
-        for survival in survivals_of(promises, nodes=nodes, has_leader=bool(self._exemptions.timeline.leaders)):
-            kinds = [kind for kind in chances if row_of(kind) is survival.row]
-            counts[survival.key] = sum(chances[kind][ONE_HOLDER].chances for kind in kinds)
+        timeline = self._exemptions.timeline
+        for survival in survivals_of(
+            promises, nodes=nodes, has_leader=bool(timeline.leaders), has_store=timeline.has_store
+        ):
+            counts[survival.key] = sum(len(calls) for kind, calls in challenges.items() if row_of(kind) is survival.row)
         return counts
 
     def _of_rule(self, rule: Promise, chances: Chances) -> int:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from checker import chance_counts
-from checker.chance_counts import FULL_CRASH, NO_FAULT, ONE_HOLDER, Chances
+from checker.chance_counts import FULL_CRASH, NO_FAULT, OF_STORES, ONE_HOLDER, Chances
 from checker.claims import mutual_exclusion
 from checker.promises import Promises
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Finding, Sight, Verdict
@@ -32,7 +32,8 @@ def applied(
 
 def sight(chances: Chances) -> dict[str, Sight]:
     """Return the chances of a second holder in their released form, which leaves out unpromised faults."""
-    counts = {kind: fault[ONE_HOLDER] for kind, fault in chances.items() if kind not in (NO_FAULT, FULL_CRASH)}
+    left_out = NO_FAULT, FULL_CRASH, *OF_STORES
+    counts = {kind: fault[ONE_HOLDER] for kind, fault in chances.items() if kind not in left_out}
     return {
         kind: Sight(count.calls - count.unpromised, count.blind - count.unpromised, count.timeout_s)
         for kind, count in counts.items()

@@ -68,8 +68,8 @@ class Causes:
         """Yield the unpromised losses that put more than grants at risk: also tokens, releases and queues."""
         for one in self.impacts.all:
             # If all servers restart, none is left to take over, so that is no failover.
-            loss = self._power_loss if one.restarts and self._hits_all(one) else self._server_loss
-            if threat := loss(one):
+            takeover = None if one.restarts and self._hits_all(one) else self._server_loss(one)
+            for threat in filter(None, (self._power_loss(one), takeover)):
                 yield from self._at_transitions(threat, one)
         yield from self._failovers()
 
@@ -101,14 +101,16 @@ class Causes:
         return None
 
     def _power_loss(self, one: Impact) -> Threat | None:
-        if one.kind == "power-cut" and self.promises.fsync == "deferred" and self._hits_all(one):
+        hits_all_copies = one.store_outage or self._hits_all(one)
+        if one.kind == "power-cut" and self.promises.fsync == "deferred" and hits_all_copies:
             election_ns = SETTLE_NS if self.impacts.servers > 1 else 0
             return Threat(one.start, one.end + election_ns, POWER_LOSS, sure=True, fault=one.name)
         return None
 
     def _server_loss(self, one: Impact) -> Threat | None:
         noticed = one.closes or min(one.lag, one.end - one.start) >= DETECTION_NS
-        if not (one.outage and noticed and self.impacts.servers > 1):
+        is_replicated = self.impacts.servers > 1 or len(one.stores) > 1
+        if not (one.outage and noticed and is_replicated):
             return None
         survives = self.promises.survives
         settled = one.end + SETTLE_NS
@@ -133,7 +135,7 @@ class Causes:
         return FAILOVER if len(self.impacts.leaders(start, end)) > 1 else SERVER_LOSS
 
     def _hits_all(self, outage: Impact) -> bool:
-        return len(outage.nodes) >= self.impacts.servers
+        return len(outage.nodes - outage.stores) >= self.impacts.servers
 
     def _may_fail_over(self, outage: Impact) -> bool:
         if not self.timeline.leaders:

@@ -6,6 +6,7 @@ A fault of other servers does so only while the history shows that its own serve
 - no majority was left, or a faulty server was the last one seen to lead. A prompt grant or renewal through the client's
   server disproves this. A refusal does not, because a server may refuse from stale state. If the old leader cannot have
   taken part in that grant, another one leads from then on, whether or not that was reported.
+- the nodes' store was out, or the link to it from the client's server or the leader. The same disproves this.
 - calls to the client's server failed or were slow. Any answer in between disproves this.
 
 A restarted server is out until it answers the monitor again, and then for as long as calls to it keep failing.
@@ -130,6 +131,8 @@ class Contact:
             yield Interruption(one._replace(end=end), SERVER_OUT, bool(one.cuts) and self._impacts.servers > 1)
             return
         joint = [(part.start, part.end) for part in self._impacts.joint_losses(out, self._outages)]
+        if self._takes_store(one, host):
+            joint.append((one.start, min(FOREVER, one.end + SETTLE_NS)))
         end = _failing_until(service, one) if joint and one.restarts else one.end + SETTLE_NS
         calls = _within(service.troubled.overlapping(one.start, end), one.start, end)
         troubled = _between(_joined(calls, DETECTION_NS), service.answered)
@@ -142,6 +145,12 @@ class Contact:
                 Interruption(one._replace(start=start, end=end, lag=0), NO_QUORUM, connected=True)
                 for start, end in joint
             )
+
+    def _takes_store(self, outage: Impact, node: str | None) -> bool:
+        """Return whether the outage kept a node from its store, or the leader that works for that node."""
+        cut_off = {end for link in outage.cuts if outage.stores.intersection(link) for end in link}
+        needed = {node, *self._impacts.leaders(outage.start, outage.end)}
+        return outage.store_outage or not cut_off.isdisjoint(needed)
 
     def _cuts_off(self, one: Impact, client: int, node: str | None) -> bool:
         """Return whether the fault hit the client itself, or its links to the servers that it needs."""

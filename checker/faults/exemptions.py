@@ -251,8 +251,11 @@ class Exemptions:
     def involved(self, calls: Sequence[Operation]) -> Set[str] | None:
         """Return the servers that led during these calls, or were asked for their key; None if any may have been."""
         start, end = min(call.invoke.time for call in calls), max(call.last_time for call in calls)
+        shifts = self.shifts.overlapping(start, end)
+        if any(self.timeline.stores(shift.fault) for shift in shifts):  # a store takes part in every call
+            return None
         if self.impacts.servers == 1:
-            return {node for shift in self.shifts.overlapping(start, end) for node in shift.nodes}
+            return {node for shift in shifts for node in shift.nodes}
         if not self.timeline.leaders or self.promises.connects_to == "any" or self.timeline.entries:
             return None
         called = {call.node for call in (*calls, *self._keys[calls[-1].key].calls.overlapping(start, end))}
@@ -298,7 +301,9 @@ class Exemptions:
         for one in self.impacts.all:
             leads = one.quorum or (one.outage and not self.timeline.leaders)
             shifted = one.kind == "clock" and not self.tolerated.is_ignored_clock(one)
-            if shifted or (leads and (one.restarts or self.impacts.servers > 1)):
+            # A node that has lost its store may load all locks again.
+            reloads = one.restarts or one.store_outage or self.impacts.servers > 1
+            if shifted or (leads and reloads):
                 spans += self.tolerated.transitions(one, one.end + SETTLE_NS)
         return Postponements(spans)
 

@@ -85,6 +85,10 @@ class Impact(NamedTuple):
     of_peers: bool = False
     #: Whether it lost packets, so that TCP may stay silent after it.
     backs_off: bool = False
+    #: The members of the stores that it touched, directly or through a link. `nodes` may include them.
+    stores: frozenset[str] = frozenset()
+    #: Whether it reached so much of a store that every node may have felt it.
+    store_outage: bool = False
 
     @property
     def delivered(self) -> int:
@@ -185,7 +189,10 @@ class Impacts:
         vital = detail.get("outage") is True  # the nodes lost another service, which they may all need
         impact = Impact(kind, start, heals, end, touched, nodes, outage, vital, lag, closes, restarts, fault.cuts)
         injected_at, in_effect = self._injected.get(fault.id, (OPEN, FOREVER))
+        stores = frozenset(member for store in self._timeline.stores(fault) for member in store)
         return impact._replace(
+            stores=stores,
+            store_outage=vital and bool(stores),
             name=fault.describe(),
             probed=bool(back),
             injected_at=injected_at,

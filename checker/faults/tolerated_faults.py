@@ -196,6 +196,8 @@ class ToleratedFaults:
         return any(fault.injected_at < grant.index and grant.last_time < fault.heals for grant in grants)
 
     def _spares_leaders(self, fault: Impact) -> bool:
+        if fault.stores:  # a store is no follower, and the leader relies on it
+            return False
         leaders = self.impacts.leaders(fault.start, fault.end)
         return (self.independent or bool(leaders)) and not leaders & fault.nodes
 

@@ -20,7 +20,9 @@ def phrases(chances: Chances) -> Iterator[str]:
     untested = [promise for promise, count in of_promises(chances).items() if not count]
     if rules := [promise.topic for promise in untested if promise.row is None]:
         yield ", ".join(rules)
-    if absent := [promise.topic for promise in untested if promise.row and promise.row.value not in injected]:
+    # A row with chances, whose promise has none, had only faults of other services than the nodes.
+    in_vain = [row for row, counts in injected.items() if not counts[ONE_HOLDER].chances]
+    if absent := [promise.topic for promise in untested if promise.row and promise.row.value not in in_vain]:
         yield f"faults that did not occur: {', '.join(absent)}"
     faults: dict[str, list[str]] = {}
     for row, counts in injected.items():

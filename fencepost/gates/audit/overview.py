@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from checker.chance_counts import ONE_HOLDER, TOKENS
+from checker.chance_counts import OF_STORES, ONE_HOLDER, TOKENS
 from cluster.plurals import counted
 from fencepost.basics import vocabulary
 from fencepost.gates.audit.fault_table import COLUMNS, SERVES, Cell, FaultTable, Row
 from fencepost.output.summary import CHANCES, Table
-from fencepost.results.fault_rows import CLOCKS, FAILOVERS, FULL_CRASHES, NO_FAULT, POWER, ROWS, row_label
+from fencepost.results.fault_rows import CLOCKS, FAILOVERS, FULL_CRASHES, NO_FAULT, POWER, ROWS, row_label, row_of
 from fencepost.results.lock_test import State
 from nemesis.kinds import POWER_CUT
 
 #: Random runs differ in their numbers of faults. A smaller share of the baseline's number is less testing.
 SHARE_MIN = 0.5
 #: These have chances, but their verdicts are in the rows of the faults that caused them.
-_EFFECTS = (FAILOVERS, FULL_CRASHES)
+_EFFECTS = (FAILOVERS, FULL_CRASHES, *map(row_of, OF_STORES))
 #: By the mark that needs it.
 _NOTES = {
     "*": "* beside other kinds of fault, any of which may be the cause",
