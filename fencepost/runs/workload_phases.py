@@ -323,8 +323,15 @@ class RecordedPhases:
             cut[CUT_SHORT] = f"the final calls did not finish within {final_budget_s(self._scenario):.0f} s"
         elif self._interrupts.enough not in (None, TIME_WAS_UP, STORY_WAS_PLAYED):
             cut[CUT_SHORT] = "the run stopped early at a suspected violation; if none is reported, run it again"
-        sizes = {"clients": len(self._clients.all_threads), "nodes": len(self._place.nodes)} if name == "main" else {}
-        self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **sizes})
+        setting = self._setting() if name == "main" else {}
+        self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **setting})
+
+    def _setting(self) -> dict[str, object]:
+        """Return who takes part in the run, as the checker needs to know."""
+        setting: dict[str, object] = {"clients": len(self._clients.all_threads), "nodes": len(self._place.nodes)}
+        if stores := self._scenario.stores():
+            setting["stores"] = [list(store.services) for store in stores]
+        return setting
 
     async def _main(self) -> None:
         """Run the workload until it ends, is stopped or fails. Then heal all faults while the clients drain."""

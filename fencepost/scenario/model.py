@@ -11,7 +11,7 @@ from checker.promises import ConnectsTo, Quorum
 from checker.severity import gravity
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
 from cluster.address import split_address
-from cluster.container_spec import Deployment
+from cluster.container_spec import Deployment, Tier
 from cluster.places import node_names
 from cluster.places.base import Capability
 from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
@@ -246,6 +246,9 @@ class Scenario:
 
     def other_services(self) -> Sequence[str]:
         return () if self.deployment is None else self.deployment.other_services()
+
+    def stores(self) -> Sequence[Tier]:
+        return () if self.deployment is None else self.deployment.stores()
 
     def backends(self) -> Sequence[str]:
         return () if self.deployment is None else self.deployment.backends()

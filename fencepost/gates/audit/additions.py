@@ -118,7 +118,7 @@ def promised(test: Scenario) -> list[Promise]:
     promises = adapters.promises(cluster) or subject.promises
     return [
         *rules_of(promises, nodes=nodes, renews="renew" in offers, checks=LOST in offers),
-        *survivals_of(promises, nodes=nodes, has_leader=has_leader),
+        *survivals_of(promises, nodes=nodes, has_leader=has_leader, has_store=bool(cluster.stores())),
     ]
 
 

@@ -29,6 +29,15 @@ def spelled(table):
     a replicated store fails over: nodes=1 survives=[restart]; 3-5 pause {e1 $MEMBERS|db $DB}
     its wall clock: clock={wall|monotonic}; 0 leader n1; 3-16 clock db jump=60 $LINK
     which every call involves: clock=wall; 0 leader n1; 3-16 clock {db $LINK|n3} jump=60
+"""),
+)
+def test_a_second_holder_is_a_known_limit(run):
+    return not run.findings
+
+
+@pairs(
+    "checks=[mutual-exclusion]; 1 c1 acquire; 15 c2 acquire",
+    spelled("""
     a renewal needs the store: lease=renewed; 0 leader n2; 3-14 pause {db $DB|ui $UI}
     unless its node served: lease=renewed; 3-14 pause db $DB; {|3..16/1 c4 acquire key=fresh}
     and the link of its node: lease=renewed; 0 leader n2; 3-14 partition cuts={n1|n3}~db $LINK
@@ -36,7 +45,7 @@ def spelled(table):
     but no other link: lease=renewed nodes=5; 0 leader n2; 3-14 partition cuts=n3~db,n1~{db|n4} $LINK
 """),
 )
-def test_a_second_holder_is_a_known_limit(run):
+def test_a_renewed_lease_may_have_ended(run):
     return not run.findings
 
 
