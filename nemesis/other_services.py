@@ -75,8 +75,8 @@ def _is_out(tier: Tier, lost: Collection[str]) -> bool:
 def cut_detail(place: object, nodes: Sequence[str], links: Collection[Link]) -> dict[str, object]:
     """Return the detail of a fault of these links.
 
-    It hinders a service if it has the links to at least half of the nodes. For a backend, half of its own or another
-    backend's members count too: a member needs its peers, and a pooler its database.
+    It hinders a service if it has its links to at least half of the nodes. For a backend, half of any tier of backends
+    counts too: a member needs its peers, and a pooler its database.
     """
     pairs = set(map(frozenset, links))
 

@@ -80,6 +80,8 @@ def _references(scenario: Scenario, part: Step | FaultSpec, path: str) -> Iterat
     for field, name in story.references(part):
         if field in ("target", "cuts") and not story.is_symbolic(scenario, name):
             continue  # validated with the fault, which may also name clients and other services
+        if field == "when.node" and name in scenario.other_services() and part.when and part.when.log is not None:
+            continue  # any service has a log
         if story.is_kind(scenario, name):
             yield from _kind(scenario, name, f"{path}.{field}")
         elif name not in known:

@@ -103,6 +103,26 @@ def test_other_services_can_be_killed_and_partitioned_by_name(fields, complaint)
         load(fault(fields))
 
 
+@pytest.mark.parametrize(
+    ("fields", "complaint"),
+    [
+        ("fault: stall, cuts: [[n1, db]]", None),
+        ("fault: loss, target: [db]", None),
+        ("fault: reset, target: one", None),
+        ("fault: partition, shape: one-way, target: [db]", None),
+        ("fault: kill, target: [db], when: {log: checkpoint, node: db}", None),
+        ("fault: stall, cuts: [[db, front]]", "depends_on"),
+        ("fault: client-partition, target: [db]", "not a node"),
+    ],
+)
+def test_the_store_of_a_lone_node_takes_its_faults(fields, complaint):
+    services = PROJECT["services"] | {"db": {"image": "postgres"}}
+    Path("deploy/compose.yaml").write_text(yaml.safe_dump({"services": services}))
+    adapter('compose = {"file": "deploy/compose.yaml", "services": ["lock-b"]}')
+    with pytest.raises(ScenarioError, match=complaint) if complaint else contextlib.nullcontext():
+        load(fault(fields))
+
+
 def test_every_other_tier_gets_a_kill_and_a_partition_in_the_cluster_cases():
     others = {"etcd1": {"image": "etcd"}, "etcd2": {"image": "etcd"}, "setup": {"image": "tools"}}
     Path("deploy/compose.yaml").write_text(yaml.safe_dump({"services": PROJECT["services"] | others}))

@@ -1,9 +1,9 @@
 """Finds the services that a project's nodes depend on, such as their database and a pooler in front of it.
 
 1. A service uses another if it has that one in `depends_on` or `links`, or its host name in the command or environment.
-2. What the nodes or their sidecars use is a backend, and so is what a backend uses.
-3. An address may also be in an image or a mounted file. So a well-known database is a backend too, unless the file
-   shows only that an unrelated service uses it, or it is a replica of the nodes.
+2. What the nodes use is a backend, also through their sidecars, the jobs that they wait for, or another backend.
+3. An address may also be in an image or a mounted file. So a well-known database or pooler is a backend too, unless
+   the file shows only that an unrelated service uses it, or it belongs to the nodes' own kind of server.
 4. Monitoring is never a backend. Nor is a service that waits for the nodes, such as a balancer that they advertise.
 
 A wrong guess of a backend costs only time, whereas one that is missed goes untested.
@@ -20,7 +20,7 @@ from cluster.places.docker.compose.programs import Services, command_line, descr
 _DATABASES = frozenset(
     words_of("cassandra cockroach consul database db dragonfly dynamodb etcd foundationdb keeper keydb mariadb")
     + words_of("memcached minio mongo mongodb mssql mysql nats percona postgres postgresql redis scylla store tikv")
-    + words_of("valkey zk zoo zookeeper")
+    + words_of("valkey zk zoo zookeeper maxscale pgbouncer pgcat pgpool proxysql")
 )
 _MONITORING = frozenset(
     words_of("adminer commander datadog exporter fluent fluentd grafana jaeger loki opentelemetry otel")
@@ -37,7 +37,8 @@ def among(services: Services, nodes: Sequence[str], groups: Sequence[Sequence[st
         name for group in possible if _is_unclaimed_database(services, nodes, group, possible) for name in group
     ]
     found = set(unclaimed)
-    users = [*nodes, *sidecars, *unclaimed]
+    jobs = {name for node in nodes for name in _awaited_by(services[node])}.difference(*groups)
+    users = [*nodes, *sidecars, *jobs.intersection(services), *unclaimed]
     while users:
         used = _used_by(services, users)
         users = [name for group in possible if used.intersection(group) for name in group if name not in found]

@@ -49,6 +49,8 @@ def of(services: Services, nodes: Sequence[str], system: str) -> tuple[Tier, ...
     rest = [group for group in rest if group]
     clients = Clients(services, system)
     needed = backends.among(services, nodes, [group for group in rest if clients.others.isdisjoint(group)])
+    if all(role(services, group) is Role.BALANCER for group in rest if group[0] in needed):
+        needed = set()  # with no store behind it, a balancer leads to the nodes
     found = [Tier(Role.NODES, tuple(nodes))]
     found += [Tier(role(services, group), tuple(group), is_backend=group[0] in needed) for group in rest]
     jobs = clients.jobs
