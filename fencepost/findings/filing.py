@@ -35,7 +35,7 @@ from fencepost.results.bugs import bug_marks, expectations, former_ids, same_bug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.bug_marks import Basis, Mark
 from fencepost.results.bugs.needs import Needs
-from fencepost.results.bugs.signature import Signature
+from fencepost.results.bugs.signature import TEST_KINDS, Signature
 
 #: A violation, and the run that showed it.
 Seen = tuple[Sighting, Bug]
@@ -63,7 +63,8 @@ class Filing:
 
     def assign(self, seen: Sequence[Seen]) -> dict[int, str]:
         """Return the ID of each violation's finding, by its position. A repeat may have none."""
-        self._fixed = {name for name in self._passed if _is_fixed(self.known[name], seen)}
+        unexplained = [one for one in seen if not self._has_parted_bug(one[1])]
+        self._fixed = {name for name in self._passed if _is_fixed(self.known[name], unexplained)}
         names: dict[int, str] = {}
         # Any failure of a test's entry can tie it to a stored finding, so none starts a finding before all were tried.
         for number, (sighting, violation) in enumerate(seen):
@@ -82,6 +83,11 @@ class Filing:
         for name in self._fixed - set(names.values()):
             self.known[name] = _without(self.known[name], [violation for _, violation in seen])
         return names
+
+    def _has_parted_bug(self, violation: Bug) -> bool:
+        """Return whether a violation has the ID that a scenario's open bug had until its story gave it another."""
+        open_bugs = (bug for bug in self._stored.values() if not (bug.is_closed or bug.id in self._passed))
+        return any(_was_parted_from(bug, violation) for bug in open_bugs)
 
     def _find(self, sighting: Sighting, violation: Bug) -> TrackedBug | None:
         if self._is_in_own_replay(sighting, violation):
@@ -129,7 +135,7 @@ class Filing:
         """Return whether only its symptom connects a cluster's safety violation with a stored finding."""
         if finding.id not in self._stored or sighting.is_replay or not _is_of_cluster(violation.marks):
             return False
-        if finding.id_of(violation.signature) or _spans(finding, violation):
+        if finding.id_of(violation.signature) or _spans(finding, violation) or _was_parted_from(finding, violation):
             return False
         located = [mark for mark in violation.marks if mark.basis in (Basis.MISTAKE, Basis.SYMPTOM)]
         if same_bug.share_a_mark(finding.marks, located):
@@ -198,6 +204,7 @@ class Filing:
         known = [finding for finding in self.known.values() if finding.id not in self._fixed]
         known = [finding for finding in known if not passed_stories.rule_out(finding, sighting)]
         yield from (finding for finding in known if finding.id_of(violation.signature))
+        yield from (finding for finding in known if _was_parted_from(finding, violation))
         yield from (finding for finding in known if _has_expectation(finding, violation))
         yield from (finding for finding in known if _spans(finding, violation) and _fits(finding, sighting, violation))
         if violation.repeat or violation.claim == asserted.CLAIM:
@@ -277,6 +284,11 @@ class Filing:
 def _is_first_build(finding: TrackedBug, sighting: Sighting) -> bool:
     """Return whether a run tested the code that first showed a finding. Any later build may have a further bug."""
     return not finding.nights or sighting.has_code_of(finding.first)
+
+
+def _was_parted_from(finding: TrackedBug, violation: Bug) -> bool:
+    own = finding.signature
+    return bool(own.needs) and own.kind not in TEST_KINDS and own.by_symptom.covers(violation.signature)
 
 
 def _nearest(finding: TrackedBug, claim: str) -> Signature:

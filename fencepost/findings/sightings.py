@@ -10,6 +10,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from checker import Verdict
 from checker.claims.catalog import rank
 from checker.explain.finding_messages import FINDINGS_MAX
@@ -20,6 +22,7 @@ from fencepost.basics.run_folder import RunFolder
 from fencepost.findings import accepted, replay_record
 from fencepost.findings.finding import StoryRun, SuiteRunCounts, TrackedBug
 from fencepost.results.bugs.bug import Bug
+from fencepost.results.bugs.needs import Needs
 from fencepost.results.bugs.signature import TEST_KINDS, Signature, lock_of
 from fencepost.results.of_run import below_floor
 from fencepost.runs.analysis import stored_bugs
@@ -35,6 +38,8 @@ REPLAY = "replay_of"
 CONFIRMED = "confirmed"
 #: In the same section: the directory of the story that a violation was reduced to, by its bug ID.
 STORIES = "stories"
+#: In the same section, by a known bug ID: the `Needs` of a violation whose story passes on that bug's first build.
+OTHER_BUGS = "other_bugs"
 #: Runs with these statuses are evidence of whether a bug still exists.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
@@ -125,12 +130,20 @@ class Sighting:
             confirmed = self.entry.run.get(CONFIRMED, ())
             return [violation for violation in shown if proves_itself(violation.claim) or violation.claim in confirmed]
         if (case := self._reproduced()) is None or all(violation.claim != case.claim for violation in shown):
-            return shown
+            return list(map(self._by_story, shown))
         return [_as_in_the_test(violation, case) for violation in shown]
+
+    def _by_story(self, violation: Bug) -> Bug:
+        """Return the violation with the ID of its story, if that has shown its usual ID to be another bug's."""
+        if (found := self.entry.run.get(OTHER_BUGS, {}).get(violation.signature.id)) is None:
+            return violation
+        needs = msgspec.convert(found, Needs)
+        signature = replace(violation.signature, needs=needs.story)
+        return replace(violation, signature=signature, needs=needs, former=(violation.signature, *violation.former))
 
     def story_of(self, violation: Bug) -> tuple[Sighting, Bug] | None:
         """Return the run of the story that a violation was reduced to, and the violation there; None without one."""
-        if (folder := self.entry.run.get(STORIES, {}).get(violation.signature.id)) is None:
+        if (folder := self.entry.run.get(STORIES, {}).get(violation.signature.by_symptom.id)) is None:
             return None
         run = RunFolder(Path(folder))
         evidence = stored_bugs.evidence(run, violation.claim)

@@ -258,7 +258,7 @@ class _Night:
         else:
             # After a resume, the runs may have only a milder symptom.
             worst = max(map(gravity, finding.claims))
-            again = (replace(bug.signature, needs="") for bug in shown if gravity(bug.claim) >= worst)
+            again = (bug.signature.by_symptom for bug in shown if gravity(bug.claim) >= worst)
             is_shown = any(map(finding.id_of, again))
         return is_draft and self._whole and is_shown
 

@@ -44,7 +44,7 @@ from fencepost.scenario.reproduces import Reproduces
 
 #: The share of its remaining time that a test gives up for stories, once it has found a bug that needs one.
 SHARE = 0.4
-#: Beside known bugs it gives up at least this many seconds, since a violation without evidence fails the suite.
+#: Beside known bugs it gives up at least this many seconds for each violation, which without evidence fails the suite.
 TIE_S = 120
 
 
@@ -79,6 +79,30 @@ class Shrinker:
             story = reduction.of(run, run.whole.path, partial(target, name))
         self.interrupts.first = self.interrupts.first or reduction.signal
         return story or reduction.error or hint
+
+    def before(self, builds: Mapping[str, RunFolder]) -> Shrinker:
+        """Return a shrinker that leaves this one the time to try its story on these builds."""
+        kept_s = min(TIE_S, SHARE * (self.until - time.monotonic())) if builds else 0
+        return dataclasses.replace(self, until=self.until - kept_s)
+
+    def needs_of(self, bug: Bug, replay: Scenario | None, builds: Mapping[str, RunFolder], scratch: Path) -> Needs:
+        """Return what a bug's replay needs, with its results on the earlier builds."""
+        found = needs.of_story(replay)
+        if not (builds and replay) or self.interrupts.first:
+            return found
+        wanted = replay.reproduces or Reproduces((bug.claim,))
+        comparison = Comparison(replay, wanted, scratch, self.until, lambda line: self.say(f"  {line}"))
+        try:
+            return comparison.added_to(found, builds)
+        except KeyboardInterrupt as interrupt:
+            self.interrupts.first = str(interrupt) or "SIGINT"
+            return found
+
+
+def kept_s(spare_s: float, untied: int) -> float:
+    """Return how many of its spare seconds a test gives up for stories, with `untied` failures beside known bugs."""
+    usual_s = min(max(1, untied) * BUDGET_S, SHARE * spare_s)
+    return max(usual_s, min(untied * TIE_S, spare_s))
 
 
 class BugStories:
@@ -127,27 +151,22 @@ class BugStories:
         self, wanted: list[tuple[Failure, Outcome]], until: float, interrupts: Interrupts, say: Callable[[str], object]
     ) -> None:
         """Reduce the failures, the worst first, until a time on `time.monotonic` or a signal."""
-        for failure, run in wanted:
+        for place, (failure, run) in enumerate(wanted):
             finding = stored.violation(run.results, failure.violated, failure.cited)
             bug = dataclasses.replace(failure.as_bug(self._folder, {}), evidence=finding or NO_EVIDENCE)
             is_comparable = failure.safety and self.earlier and run.scenario.deployment
             builds = earlier_builds.at_hand(self.earlier, run.folder) if is_comparable else {}
-            kept_s = min(TIE_S, SHARE * (until - time.monotonic())) if builds else 0
-            shrinker = Shrinker(until - kept_s, interrupts, say, self._jobs)
-            story = shrinker.story(bug, run.scenario, self.findings.get(bug.id), self._folder.cases.joinpath)
+            # Beside known bugs, a failure that gets no time fails the suite.
+            sharing = len(wanted) - place if self.earlier else 1
+            now = time.monotonic()
+            shrinker = Shrinker(now + (until - now) / sharing, interrupts, say, self._jobs)
+            target = self._folder.cases.joinpath
+            story = shrinker.before(builds).story(bug, run.scenario, self.findings.get(bug.id), target)
             self._stories[bug.id] = story
-            if not failure.safety:
-                continue
-            replay = story.scenario if isinstance(story, Reduced) else _moves_of(failure, run)
-            found = dataclasses.replace(needs.of_story(replay), move=failure.needs.move)
-            if builds and replay and not interrupts.first:
-                wanted_bug = replay.reproduces or Reproduces((failure.violated,))
-                comparison = Comparison(replay, wanted_bug, self._folder.path, until, lambda line: say(f"  {line}"))
-                try:
-                    found = comparison.added_to(found, builds)
-                except KeyboardInterrupt as interrupt:
-                    interrupts.first = str(interrupt) or "SIGINT"
-            self._needs[bug.id] = found
+            if failure.safety:
+                replay = story.scenario if isinstance(story, Reduced) else _moves_of(failure, run)
+                found = shrinker.needs_of(bug, replay, builds, self._folder.path)
+                self._needs[bug.id] = dataclasses.replace(found, move=failure.needs.move)
 
     def write_reports(self) -> None:
         """Make each story that has been applied the replay in its failure's directory. Raises OSError."""

@@ -35,7 +35,7 @@ from fencepost.campaigns.locktest.pages import bug_entries, html_report, summary
 from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.campaigns.locktest.running import case_directories, kept_data
 from fencepost.campaigns.locktest.running.case_executor import logged
-from fencepost.campaigns.replays.reduction.stored import BUDGET_S, applies_to
+from fencepost.campaigns.replays.reduction.stored import applies_to
 from fencepost.output import terminal
 from fencepost.output.console.progress import Status, shown
 from fencepost.results.diagnosis import client_traces
@@ -240,22 +240,23 @@ class _Test:
                     summary.show_confirmed(failure, console)
                 printed |= ids
             self.progress.bugs = len(so_far.failures)
-            if self._stories.wanted(so_far, log, self.checkpoints.filed.told):
-                self._keep_time_for_stories()
+            self._stories.earlier = self.checkpoints.filed.earlier
+            if wanted := self._stories.wanted(so_far, log, self.checkpoints.filed.told):
+                untied = len(wanted) if self._stories.earlier else 0
+                self._keep(bug_stories.kept_s(self._deadline_s - time.monotonic(), untied))
             if self._exit_first and any(part.tolerated is None for part in so_far.parts):
                 work.cancel()
                 return
 
-    def _keep_time_for_stories(self) -> None:
+    def _keep(self, seconds: float) -> None:
+        """End the cases at least so many seconds before the deadline."""
         agenda, timeout = self._state.agenda, self._timeout
-        if timeout is None or (ends := timeout.when()) is None or agenda.deadline_s < self._deadline_s:
+        if timeout is None or (ends := timeout.when()) is None:
             return
-        kept_s = min(BUDGET_S, bug_stories.SHARE * agenda.spare_s)
-        if self.checkpoints.filed.earlier:
-            kept_s = max(kept_s, min(bug_stories.TIE_S, agenda.spare_s))
+        sooner_s = max(0, agenda.deadline_s - (self._deadline_s - seconds))
         with contextlib.suppress(RuntimeError):  # the cases have just ended
-            timeout.reschedule(ends - kept_s)
-            agenda.deadline_s -= kept_s
+            timeout.reschedule(ends - sooner_s)
+            agenda.deadline_s -= sooner_s
 
     def reduce(self, console: Console) -> None:
         """Find the stories of a cluster's bugs in the time that is left. The bugs are stored first."""
@@ -291,6 +292,9 @@ class _Test:
             _within(self._state.agenda.spare_s) as self._timeout,
             shared_launcher(fork=self._campaign.subject.forks, cover=True),
         ):
+            search = self._campaign.subject.spec.search
+            if search is not None and search.skip:  # a known bug may show by another move in the last second
+                self._keep(min(bug_stories.TIE_S, bug_stories.SHARE * self._state.agenda.spare_s))
             await self._campaign.run()
 
     def _summarize(self, state: LockTestState) -> LockTestResult:

@@ -69,13 +69,13 @@ class Comparison:
         for name, example in builds.items():
             twin = next((other for other in shown if have_same_code(builds[other], example)), None)
             shown[name] = shown[twin] if twin else self._on(example)
-            self.say(f"on the build that first showed {name}: {_RESULTS.get(shown[name], 'no result in time')}")
+            self.say(f"on the build that first showed {name}: {_RESULTS.get(shown[name], 'no evidence either way')}")
         fails = tuple(name for name in shown if shown[name] is Shown.SAME_BUG)
         passes = tuple(name for name in shown if shown[name] is Shown.NOTHING)
         return replace(needs, fails_beside=fails, passes_beside=passes)
 
     def _on(self, example: RunFolder) -> Shown:
-        """Return SAME_BUG if a run shows the bug, NOTHING if one is clean, and otherwise NO_VERDICT."""
+        """Return SAME_BUG if a run shows the bug, NOTHING if one of a story is clean, and otherwise NO_VERDICT."""
         shown = Shown.NO_VERDICT
         with tempfile.TemporaryDirectory(prefix=".trials-", dir=self.scratch, ignore_cleanup_errors=True) as store:
             earlier = _on_build_of(example, self.replay, Path(store, "project").absolute())
@@ -96,7 +96,7 @@ class Comparison:
                     break
                 if trial.shown is Shown.SAME_BUG:
                     return Shown.SAME_BUG
-                if trial.shown is Shown.NOTHING:
+                if trial.shown is Shown.NOTHING and self.bug.seen:  # one that has never failed may be unable to
                     shown = Shown.NOTHING
         return shown
 

@@ -7,20 +7,22 @@ If it never gets there, the next run of the suite reports them (`findings.storag
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
+from checker.severity import is_safety
 from cluster import places
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.bug_stories import Shrinker
 from fencepost.campaigns.locktest.checkpoints import Filed
+from fencepost.campaigns.replays import earlier_builds
 from fencepost.campaigns.replays.reduction import failed_drafts, stored
 from fencepost.findings import storage, ties
 from fencepost.findings.example import first_of, has_story
 from fencepost.findings.finding import State
-from fencepost.findings.sightings import STORIES, Replayed
+from fencepost.findings.sightings import OTHER_BUGS, STORIES, Replayed
 from fencepost.gates.suites.entry_runner import entry_of
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.evidence import SAMPLE
@@ -54,12 +56,7 @@ class EarlyFiling:
         told = {name for name in reproduced if has_story(RunFolder(self.findings / name))}
         names = {shown.bug_id: shown.finding for of_run in update.shown.values() for shown in of_run}
         directories = {bug: self.findings / name for bug, name in names.items()}
-        locks = {update.known[name].signature.lock for name in names.values()}
-        earlier = {
-            name: first_of(self.findings / name)
-            for name, bug in update.known.items()
-            if bug.signature.lock in locks and ties.applies_to(bug) and not (bug.first.provisional or bug.is_closed)
-        }
+        earlier = _first_examples(update, names.values(), self.findings)
         return Filed({bug for bug, name in names.items() if name in told}, directories, earlier)
 
     def known_moves(self) -> dict[str, set[str]]:
@@ -80,6 +77,8 @@ class NewBugs:
     needed_s: dict[str, float] = field(default_factory=dict)
     #: By the directory of its finding.
     _untold: dict[Path, tuple[Bug, Scenario]] = field(default_factory=dict)
+    #: The same for known bugs that only a symptom has shown on changed code: the earlier builds that can test that.
+    _doubted: dict[Path, dict[str, RunFolder]] = field(default_factory=dict)
 
     def note(self, planned: SuiteEntry, entry: SuiteRun, filed: storage.Update, findings: Path) -> None:
         """Remember the new bugs of a run that has just been filed, and those whose reduction can be continued."""
@@ -89,31 +88,58 @@ class NewBugs:
             return
         for name, bug in filed.first.items():
             is_new = filed.known[name].state is State.NEW
+            if not is_new and needs_story(scenario) and is_safety(bug.claim) and findings / name not in self._untold:
+                self._doubt(findings / name, bug, scenario, _first_examples(filed, [name], findings))
             if has_story(RunFolder(findings / name)) or not (is_new or (findings / name / failed_drafts.FILE).exists()):
                 continue
             if needs_story(scenario):
                 self._untold.setdefault(findings / name, (bug, scenario))
-                self.needed_s[name] = stored.BUDGET_S * is_new
+                self.needed_s[name] = stored.BUDGET_S if is_new else self.needed_s.get(name, 0)
             elif is_new and places.loop_factory(scenario.place) is None:
                 self.needed_s[name] = SAMPLE * (CASE_S * scenario.nodes if scenario.test else entry.seconds)
+
+    def _doubt(self, finding: Path, bug: Bug, scenario: Scenario, earlier: Mapping[str, Path]) -> None:
+        """Plan to test whether a violation is the known bug. Under random faults, most bugs get the same few IDs."""
+        builds = earlier_builds.at_hand(earlier, RunFolder(bug.folder)) if scenario.deployment else {}
+        if finding.name in builds:
+            self._untold[finding] = bug, scenario
+            self._doubted[finding] = builds
+            self.needed_s[finding.name] = stored.BUDGET_S
 
     def with_stories(self, entry: SuiteRun, shrinker: Shrinker, store: Path) -> SuiteRun:
         """Return the entry with the stories that could be found for its bugs."""
         stories = {}
+        others = {}
         for finding, (bug, scenario) in self._untold.items():
             if bug.folder != entry.folder:
                 continue
+            builds = self._doubted.get(finding, {})
             with shrinker.interrupts.deferred(store):
-                story = shrinker.story(bug, scenario, finding, lambda name: layout.create(store, name, link=False).path)
-            if isinstance(story, str):
-                continue
+                story = shrinker.before(builds).story(
+                    bug, scenario, finding, lambda name: layout.create(store, name, link=False).path
+                )
+                if isinstance(story, str):
+                    continue
+                needs = shrinker.needs_of(bug, story.scenario, builds, store)
+            if finding.name in needs.passes_beside:
+                others[bug.signature.id] = asdict(needs)
             if story.finding.claim == bug.claim:
                 stories[bug.signature.id] = str(story.outcome.folder.path)
                 continue
             with contextlib.suppress(OSError):  # the final filing reports a full disk
                 story.lend_to(RunFolder(bug.folder))
-        results = {**(entry.results or {}), "run": {**entry.run, STORIES: stories}}
-        return replace(entry, results=results) if stories else entry
+        results = {**(entry.results or {}), "run": {**entry.run, STORIES: stories, OTHER_BUGS: others}}
+        return replace(entry, results=results) if stories or others else entry
+
+
+def _first_examples(update: storage.Update, names: Iterable[str], findings: Path) -> dict[str, Path]:
+    """Return `Filed.earlier` for the locks of these findings."""
+    locks = {update.known[name].signature.lock for name in names}
+    return {
+        name: first_of(findings / name)
+        for name, bug in update.known.items()
+        if bug.signature.lock in locks and ties.applies_to(bug) and not (bug.first.provisional or bug.is_closed)
+    }
 
 
 def needs_story(scenario: Scenario) -> bool:

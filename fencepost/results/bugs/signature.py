@@ -76,6 +76,10 @@ class Signature:
         return replace(self, needs=self.needs.partition(_SINCE)[0])
 
     @property
+    def by_symptom(self) -> Signature:
+        return replace(self, needs="")
+
+    @property
     def lock(self) -> tuple[str, str]:
         return self.system, self.library
 

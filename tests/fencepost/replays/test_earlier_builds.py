@@ -13,6 +13,7 @@ from cluster.container_spec import Deployment
 from cluster.places.docker.compose import recorded_project
 from fencepost.basics.atomic_files import write_json
 from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.locktest import bug_stories
 from fencepost.campaigns.replays import Shown, Trial, earlier_builds
 from fencepost.campaigns.replays.reduction.trials import Attempt, Ran
 from fencepost.results.bugs.failure import Trigger
@@ -52,14 +53,14 @@ def test_which_builds_are_at_hand(then, has_image, is_at_hand, tmp_path):
         assert bool(earlier_builds.at_hand(examples, build(tmp_path / "now", "2"))) is is_at_hand
 
 
-def compared(folder, results, image="1", until=math.inf, signal=None):
+def compared(folder, results, image="1", until=math.inf, signal=None, seen=3):
     """Return the needs after runs with these results, beside two bugs of one build and one of another."""
     outcome = SimpleNamespace(signal=signal, folder=build(folder / "run", image))
     runs = [Ran(Trial(outcome, shown), 1) if shown else "no network" for shown in (*results, None)]
     builds = {"a": build(folder / "a"), "b": build(folder / "b"), "c": build(folder / "c", "0")}
     replay = dataclasses.replace(scenario(folder, "grant-before-commit", ""), deployment=Deployment())
     with mock.patch.object(Attempt, "run", side_effect=runs):
-        return earlier_builds.Comparison(replay, Reproduces(), folder, until, print).added_to(Needs(), builds)
+        return earlier_builds.Comparison(replay, Reproduces(seen=seen), folder, until, print).added_to(Needs(), builds)
 
 
 @pytest.mark.parametrize(
@@ -68,6 +69,7 @@ def compared(folder, results, image="1", until=math.inf, signal=None):
         ([PASSES, OTHER, PASSES], {}, Needs(passes_beside=("a", "b"))),
         ([PASSES, FAILS], {}, Needs(fails_beside=("a", "b"))),
         ([OTHER, Shown.DID_NOT_HAPPEN, Shown.NO_VERDICT], {}, Needs()),
+        ([PASSES] * 3, {"seen": 0}, Needs()),
         ([None], {}, Needs()),
         ([FAILS], {"image": "2"}, Needs()),
         ([FAILS], {"until": 0}, Needs()),
@@ -95,3 +97,19 @@ def test_beside_a_known_bug_each_move_is_compared_even_without_a_story(tmp_path)
     ):
         found = [part.needs for part in test.reduced([None, None]).parts]
     assert found == [Needs("a", fails_beside=("known",)), Needs("b", passes_beside=("known",))]
+
+
+@pytest.mark.parametrize(("is_beside_known", "shares"), [(True, [100, 200]), (False, [200, 200])])
+def test_beside_a_known_bug_the_first_failure_leaves_time_for_the_next(is_beside_known, shares, tmp_path):
+    test = FailedTest(tmp_path)
+    test.stories.earlier = {"known": tmp_path} if is_beside_known else {}
+    with mock.patch.object(bug_stories, "time", SimpleNamespace(monotonic=lambda: 0)):
+        test.reduced([None, None], until=200)
+    assert [call.args[0]._until for call in test.reductions.call_args_list] == shares
+
+
+@pytest.mark.parametrize(
+    ("spare_s", "untied", "kept_s"), [(100, 0, 40), (1800, 0, 300), (100, 1, 100), (400, 2, 240), (1800, 2, 600)]
+)
+def test_each_violation_that_needs_evidence_gets_time(spare_s, untied, kept_s):
+    assert bug_stories.kept_s(spare_s, untied) == kept_s
