@@ -111,7 +111,7 @@ class Project:
         seed = random.Random(f"{self.seed}/{name}").randrange(10**6)
         seconds = FIX_NIGHT_S if only_replays else self.seconds
         arguments = "suite", "search.yaml", "--fail-on=new", f"--for={seconds}s", "--jobs=1", f"--seed={seed}"
-        step = self.run(name, after, bugs, arguments, lambda _, text: only_replays and "starting the nodes" in text)
+        step = self.run(name, after, bugs, arguments, lambda _, text: only_replays and "\n1 of 1" in text)
         states = {finding["id"]: finding["state"] for finding in step.result["findings"]}
         print(f"  {name}: exit {step.result['exit']} after {step.result['wall_s']:.0f} s, {states}", flush=True)
         return step
