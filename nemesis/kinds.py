@@ -164,8 +164,10 @@ RESUME, LATE, PROMPT = "resume", "late", "prompt"
 #: The `pace` of a random fault that `nemesis.walk` runs.
 CLUSTER_PACE = "cluster"
 #: Its values of `steps`, which `nemesis.walk.decks` defines.
-STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "rotations", "races"
-MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS, RACES = STEPS
+_OF_NODES = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "rotations", "races"
+MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS, RACES = _OF_NODES
+STORES, OWNERS, LAPSES, VARIANTS = _HANDOVERS = "stores", "owners", "lapses", "variants"
+STEPS = *_OF_NODES, *_HANDOVERS
 #: Its option that names the first situations.
 FIRST = "first"
 #: Its options with the moves to repeat, and with those to leave out.
@@ -614,8 +616,10 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     "`leaders` aims only at those, and `relays` also waits for every failover. `rotations` are "
                     "short relays of any node, with few writes and no further restarts. The cluster recovers "
                     "between faults of `single` nodes, of `all`, `crashes` of one or all, whole `failovers`, and "
-                    "aimed `races`, which come once each. Except with `single`, `delay` and `disk-slow` are slight and "
-                    "last throughout",
+                    "aimed `races`, which come once each. So do the "
+                    "[handovers](../internals/cluster-search.md#handovers) of `stores`, `owners`, `lapses` and "
+                    "`variants`, with the workload `steady`. Except with `single`, `delay` and `disk-slow` are slight "
+                    "and last throughout",
                 ),
                 FIRST: Parameter(
                     Form.SITUATIONS,

@@ -81,6 +81,8 @@ class Adapter:
     cluster: Mapping[str, Any] = field(default_factory=dict)
     #: Regular expressions that no line of a node's log may match.
     fail_on_log: tuple[str, ...] = ()
+    #: Whether its `renew` has the parameter `lease_s`. Otherwise a renewal repeats the lease of its acquire.
+    renews_for_any_lease: bool = False
 
     def usages(self) -> frozenset[str]:
         """Return the ways of calling that the adapter supports, such as "thread" or "fork"."""
@@ -192,7 +194,12 @@ def _described(source: Module, lineage: Lineage | None, name: str, root: Path, m
         safe_for=_choices(said, "safe_for", SAFE_FOR, file),
         cluster={name: said[name] for name in CLUSTER_FIELDS if said.get(name)},
         fail_on_log=_log_patterns(said.get("fail_on_log", []), file),
+        renews_for_any_lease=any(node.name == "renew" and _takes_lease(node.args) for node in functions),
     )
+
+
+def _takes_lease(parameters: ast.arguments) -> bool:
+    return [one.arg for one in parameters.args[2:3]] == ["lease_s"]
 
 
 def _class(name: str, source: Module, root: Path, adapter: str) -> Lineage:

@@ -470,6 +470,7 @@ class LibraryClient:
         #: Only for such a lock does the checker take a successful release as evidence that the grant was alive.
         self._kept_alive = adapter is not None and adapter.promises.get("lease") in ("renewed", "session")
         self._answers = adapter is None or "answers" not in adapter.unpromised
+        self._renews_for_any_lease = adapter is not None and adapter.renews_for_any_lease
         self._released = released
         self._key_prefix = key_prefix
         self._process = process
@@ -524,7 +525,9 @@ class LibraryClient:
         return await self._about("release", token)
 
     async def renew(self, key: str, token: int, lease_ms: int | None) -> Outcome:
-        return await self._about("renew", token)
+        if not self._renews_for_any_lease:
+            return await self._about("renew", token)
+        return await self._about("renew", token, lease_s=None if lease_ms is None else lease_ms / 1000)
 
     async def lost(self, key: str, token: int) -> Outcome:
         answer = await self._ask(self._timeout, "held", lock=token)
@@ -554,8 +557,8 @@ class LibraryClient:
         if (self._busy or self._process.doomed) and not self._process.exiting:
             await self._process.kill()
 
-    async def _about(self, call: str, lock: int) -> Outcome:
-        answer = await self._ask(self._timeout, call, lock=lock)
+    async def _about(self, call: str, lock: int, **more: Any) -> Outcome:
+        answer = await self._ask(self._timeout, call, lock=lock, **more)
         if isinstance(answer, Outcome):
             return answer
         if "fail" in answer:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from checker import Promises
@@ -24,12 +25,13 @@ from fencepost.runs.floods import Floods
 from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
+from nemesis.walk import handovers
 from nemesis.walk.load import Load, OtherLoad
 from nemesis.walk.move_names import MOVE
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
 from nemesis.walk.walk import Walk
-from workloads.behaviours.steady import FAULTS_OVER, ROLL_CALL, Steady
+from workloads.behaviours.steady import FAULTS_OVER, ORDERED, ROLL_CALL, Steady
 from workloads.generators.generator import Generator
 
 #: A fault does not wait for the end of a longer lease or session.
@@ -52,7 +54,11 @@ class WalkDriver:
         if isinstance(workload, Steady):
             self._steady = workload
             self._watch.hurry = workload.hurry
-            workload.follow_walk(trusts_leases=self._promises.lease == "ends" and self._promises.permits == 1)
+            workload.follow_walk(
+                trusts_leases=self._promises.lease == "ends" and self._promises.permits == 1,
+                # Their waiters would occupy the clients that a handover needs.
+                plays_scripts=self._spec.given().get("steps") not in handovers.DECKS,
+            )
             for event in earlier:
                 if (event.f, event.type) == ("release", "ok") and event.key not in self._scenario.workload.key_names():
                     workload.ledger.note_free(str(event.key))
@@ -69,6 +75,7 @@ class WalkDriver:
         scenario = self._scenario
         tiers = () if scenario.deployment is None else scenario.deployment.tiers
         promises = self._promises
+        adapter = adapters.for_scenario(scenario)
         terrain = Terrain(
             scenario.node_names(),
             failover_s=patience_s(scenario.progress_ns / 1e9),
@@ -80,13 +87,30 @@ class WalkDriver:
             lease_s=outlasted_s(scenario, promises),
             outages_end_locks=promises.lease in ("session", "renewed"),
             probes_leader=fault_plan.has_leader(scenario),
+            stores=[member for store in scenario.stores() for member in store.services],
+            backends=scenario.backends(),
+            has_fixed_leases=promises.lease == "ends",
+            renews_for_longer=adapter is not None and adapter.renews_for_any_lease,
+            asks_deposed=adapter is not None,  # a stored simulation keeps its history
         )
+        calls = None if self._steady is None else self._steady.ordered
+        if calls is not None:
+            calls.wake = partial(signal, ORDERED)
         load: Load = self._steady or OtherLoad()
         waits = ServiceWaits(terrain, self._watch, load, self._give_up)
         with contextlib.suppress(TimeoutError):
             async with self._floods(clients) as floods, asyncio.timeout(scenario.time_limit_ns / 1e9):
                 walk = Walk(
-                    self._spec, scenario.seed, terrain, nemesis, self._watch, load, waits, floods, self._note_move
+                    self._spec,
+                    scenario.seed,
+                    terrain,
+                    nemesis,
+                    self._watch,
+                    load,
+                    waits,
+                    floods,
+                    self._note_move,
+                    calls,
                 )
                 if await walk.run() and self._steady is not None:
                     await self._call_roll(signal, terrain.recovery_s)

@@ -9,7 +9,21 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import TypeVar
 
-from nemesis.kinds import ALL_NODES, CRASHES, FAILOVERS, LEADERS, MIXED, RACES, RELAYS, ROTATIONS, SINGLE
+from nemesis.kinds import (
+    ALL_NODES,
+    CRASHES,
+    FAILOVERS,
+    LAPSES,
+    LEADERS,
+    MIXED,
+    OWNERS,
+    RACES,
+    RELAYS,
+    ROTATIONS,
+    SINGLE,
+    STORES,
+    VARIANTS,
+)
 
 Card = TypeVar("Card")
 
@@ -63,6 +77,8 @@ DECKS: Mapping[str, Decks] = {
     SINGLE: replace(_apart(Aim.LEADER, Aim.OTHER), is_slowed=False),
     # Only used if the nodes or the kinds of fault allow none of the `races`.
     RACES: _apart(Aim.ALL),
+    # The same for the `handovers`.
+    **dict.fromkeys((STORES, OWNERS, LAPSES, VARIANTS), _apart(Aim.LEADER, Aim.OTHER)),
     ALL_NODES: _apart(Aim.ALL),
     # Nodes restart in parallel, so a crash of all gives a bug in recovery several chances at once.
     CRASHES: _apart(Aim.ALL, Aim.ALL, Aim.LEADER, Aim.OTHER),

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Protocol
 
+from checker.history import Event
+
 #: The calls a second while a node must miss next to nothing, while nodes return, and at most.
 QUIET_RATE, LOW_RATE, FULL_RATE = 0.5, 12, 5000
 #: The grants after which an absent node may need a snapshot.
@@ -63,6 +65,25 @@ class Load(Protocol):
     def waiter(self) -> int | None:
         """Return a client that is queued for a lock, with another about to queue behind it."""
         return None
+
+
+class Calls(Protocol):
+    """Makes single calls through the workload's clients. Each returns its completion, which also stands for a grant."""
+
+    lease_s: float
+
+    def new_key(self) -> str: ...
+
+    def clients_at(self, node: str) -> int: ...
+
+    async def acquire(self, node: str, key: str, *, must_be_free: bool = False) -> Event | None:
+        """Ask for a key without waiting, through a client of the node that does not hold it."""
+
+    async def use(self, grant: Event, f: str, leases: int = 1) -> Event | None:
+        """Let its holder release, check or renew a grant. Return None if it is gone, or the lock has no such call."""
+
+    def hand_over(self) -> None:
+        """Leave it to the workload to release the remaining grants."""
 
 
 class Floods(Protocol):

@@ -1,7 +1,7 @@
 """Names the moves of a walk, so that a history can record them and a scenario can repeat or skip them.
 
-A *move* is one race or one epoch. Its *name*, such as `restart-voters` or `kill-leader`, says which fault hit which
-role. What else was drawn for it follows after plus signs, as in `kill-leader+flooded+ahead+restart-one`.
+A *move* is a race, a handover or an epoch. Its *name*, such as `restart-voters` or `kill-leader`, says which fault hit
+which role. What else was drawn for it follows after plus signs, as in `kill-leader+flooded+ahead+restart-one`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from nemesis import kinds
 from nemesis.kinds import CLOCK, DELAY, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
-from nemesis.walk import situations
+from nemesis.walk import handovers, situations
 from nemesis.walk.decks import BRIDGE, EVERY, ISOLATED, ONE_WAY, Aim
 from nemesis.walk.moves import MOVES, Part
 from nemesis.walk.situations import Situation
@@ -32,6 +32,9 @@ RACES: Mapping[str, set[str]] = {
     "stop-under-load": {STOP},
     "jump-clock": {CLOCK},
 }
+#: These hit only the leader, and leave it a follower, whose damage no client sees. So it then leads again, and is
+#: asked. After any other race, a node that was hit leads anyway.
+ASKING = {race: f"{race}+ask" for race in ("depose-unawares", "deliver-late", "stop-under-load")}
 _RESTARTS = {0: "", 1: "restart-one", EVERY: "restart-rest"}
 _EARLY = "early"
 
@@ -82,11 +85,13 @@ def epoch_of(move: str) -> Epoch | None:
 
 
 def is_move(text: str) -> bool:
-    return text in RACES or epoch_of(text) is not None
+    return text in (*RACES, *ASKING.values(), *handovers.HANDOVERS) or epoch_of(text) is not None
 
 
 def kinds_of(move: str) -> set[str]:
     """Return the kinds of fault without which a move cannot be made."""
+    if move in handovers.HANDOVERS:
+        return handovers.kinds_of(move)
     if (epoch := epoch_of(move)) is None:
-        return RACES[move]
+        return RACES[name_of(move)]
     return {epoch.kind} if epoch.kind else set()

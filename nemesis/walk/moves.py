@@ -27,6 +27,8 @@ SLIGHT: Mapping[str, Options] = {
     kinds.DELAY: {"delay": (SLIGHT_MS // 2, SLIGHT_MS)},
     kinds.DISK_SLOW: {"slow": (SLIGHT_MS // 2, SLIGHT_MS)},
 }
+#: Past the end of a search's longest lease.
+JUMP_NS = 120 * 10**9
 
 
 def outages(named: Iterable[str]) -> list[str]:

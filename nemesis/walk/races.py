@@ -22,17 +22,14 @@ from nemesis.walk.load import FULL_RATE, LOW_RATE, MANY_GRANTS, QUIET_RATE, Floo
 from nemesis.walk.move_names import RACES
 from nemesis.walk.service_waits import Terrain
 from nemesis.walk.service_watch import ServiceWatch
+from nemesis.walk.steps import ARRIVAL_S
 
 #: The probes of a longer delay would not end within the nemesis's budget.
 DELAY_MS_MAX = 2500
-#: The time in which a client's call reaches its node.
-ARRIVAL_S = 0.2
 #: More writes than all other clients can have waiting for a new leader.
 FLOOD_CALLS = 48
 #: Enough for a snapshot, if a service is set up to take them often.
 LOADED_S = 4
-#: Past the end of a search's longest lease.
-JUMP_NS = 120 * 10**9
 
 
 class Races:
@@ -115,10 +112,13 @@ class Races:
             await asyncio.gather(self._watch.await_grants(2 * MANY_GRANTS, 2 * LOADED_S), asyncio.sleep(LOADED_S))
             self._load.set_rate(LOW_RATE)
         await self._watch.all_serve((), self._patience_s)
-        leader = self._watch.leader or leader  # its return may have caused an election
-        if leader == straggler:
+        await self.promote(straggler, self._watch.leader or leader)  # its return may have caused an election
+
+    async def promote(self, heir: str, leader: str) -> None:
+        """Make a node lead: its rivals miss a write, and then the leader crashes."""
+        if leader == heir:
             return
-        followers = tuple(node for node in self._others(leader) if node != straggler)
+        followers = tuple(node for node in self._others(leader) if node != heir)
         rivals = followers[: minority(len(self._terrain.nodes))]
         absence = await self._faults.inject(moves.crash(KILL, rivals))
         await self._watch.any_serves(rivals, self._patience_s)
@@ -157,7 +157,7 @@ class Races:
             self._load.set_rate(LOW_RATE)
 
     async def _jump_clock(self, leader: str) -> None:
-        await self._faults.last(moves.draw(CLOCK, (leader,), self._draws, jump=JUMP_NS), 1)
+        await self._faults.last(moves.draw(CLOCK, (leader,), self._draws, jump=moves.JUMP_NS), 1)
 
     async def _crash_writing_followers(self, leader: str) -> None:
         """The followers lose power in a write, and elect a leader without the only node that has stored it."""

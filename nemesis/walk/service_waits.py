@@ -43,6 +43,14 @@ class Terrain:
     outages_end_locks: bool = False
     #: Whether the run's events say which node leads.
     probes_leader: bool = False
+    #: The members of the nodes' stores, and all services that the nodes depend on.
+    stores: Sequence[str] = ()
+    backends: Sequence[str] = ()
+    #: Whether a lock costs its client no connection, session or thread, and whether a renewal can choose its lease.
+    has_fixed_leases: bool = False
+    renews_for_longer: bool = False
+    #: Whether a leader that a race has replaced must lead again, and answer for keys.
+    asks_deposed: bool = False
 
 
 class ServiceWaits:

@@ -11,8 +11,8 @@ Faults on a timer let a cluster repair itself between them, so that a damaged no
 5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. The checker
    decides that. Healing could repair the damage, so the faults stay for as long as in any other stall.
 6. Links and disks are slightly slow throughout, which widens every race. With `steps: races`, the walk instead
-   runs each of the `races` once.
-7. Each race or epoch is a *move*, and is announced by its name. A scenario can repeat moves, or skip some.
+   runs each of the `races` once. Other `steps` do the same for the `handovers`.
+7. Each of these is a *move*, and is announced by its name. A scenario can repeat moves, or skip some.
 
 A stall, a suspect key or the exit of a node ends the walk, with everything healed.
 """
@@ -34,16 +34,17 @@ from nemesis.injector import Fault
 from nemesis.nemesis import Nemesis
 from nemesis.partition_shapes import minority
 from nemesis.spec import FaultSpec
-from nemesis.walk import moves, situations
+from nemesis.walk import handovers, moves, situations
 from nemesis.walk.decks import BRIDGE, DECKS, ISOLATED, PROMPT_CUTS, Aim, dealt
 from nemesis.walk.injections import Injections, now_s
-from nemesis.walk.load import FULL_RATE, LOW_RATE, MANY_GRANTS, QUIET_RATE, Floods, Load, NoFloods
-from nemesis.walk.move_names import Epoch, epoch_of, name_of
+from nemesis.walk.load import FULL_RATE, LOW_RATE, MANY_GRANTS, QUIET_RATE, Calls, Floods, Load, NoFloods
+from nemesis.walk.move_names import ASKING, Epoch, epoch_of, name_of
 from nemesis.walk.moves import MOVES, Part
 from nemesis.walk.races import Races
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
 from nemesis.walk.situations import LEAVES, InFlight, Leases, Misses, Situation
+from nemesis.walk.steps import Scene, Stage, play
 
 #: The longest pause between two actions. It varies where in a node's batches, timers and snapshots a fault falls.
 PAUSE_S = 0.3
@@ -80,6 +81,7 @@ class Walk:
         waits: ServiceWaits,
         floods: Floods | None = None,
         announce: Callable[[str], object] = lambda _: None,
+        calls: Calls | None = None,
     ) -> None:
         self._announce = announce
         self._repeated = spec.listed(kinds.REPEATED)
@@ -100,6 +102,11 @@ class Walk:
         self._situations = self._deal_situations() if decks.deals_situations else None
         self._races = Races(spec.named_kinds, terrain, self._faults, watch, load, self._floods, draws)
         self._race_deck = self._races.deck() if steps == kinds.RACES and minority(len(terrain.nodes)) else []
+        self._stage = calls and Stage(spec.named_kinds, terrain, self._faults, watch, calls, draws)
+        if calls and terrain.asks_deposed:
+            self._race_deck = [ASKING.get(race, race) for race in self._race_deck]
+        if calls and steps in handovers.DECKS:
+            self._race_deck = handovers.deck(steps, spec.named_kinds, terrain, draws)
         #: The kinds that slow the whole walk a little, instead of being drawn.
         self._slowing = [kind for kind in moves.SLIGHT if kind in spec.named_kinds and decks.is_slowed]
         self._away_max = minority(len(terrain.nodes))
@@ -150,7 +157,7 @@ class Walk:
             yield from self._races.lead_in(self._repeated)
             yield from itertools.cycle(self._repeated)
         elif self._race_deck:
-            yield from [race for race in self._race_deck if race not in self._skipped] or self._race_deck
+            yield from [race for race in self._race_deck if name_of(race) not in self._skipped] or self._race_deck
         else:
             while True:
                 drawn = (self._draw_epoch() for _ in range(DRAWS_MAX))
@@ -231,7 +238,29 @@ class Walk:
         await self._await_leader()
         self._draws.shuffle(self._queue)
         self._announce(race)
-        await self._races.run(race, self._victim(Aim.LEADER))
+        node = self._victim(Aim.LEADER)
+        if self._stage and race in ASKING.values():
+            return await self._race_and_ask(self._stage, name_of(race), node)
+        if self._stage and race in handovers.HANDOVERS:
+            self._load.hush(self._terrain.nodes)  # the steps decide what each node writes
+            is_clean = await play(self._stage, node, handovers.HANDOVERS[race])
+            return await self._end_race() and is_clean
+        await self._races.run(name_of(race), node)
+        return await self._end_race()
+
+    async def _race_and_ask(self, stage: Stage, race: str, node: str) -> bool:
+        async def run(scene: Scene) -> None:
+            await self._races.run(race, node)
+            scene.keys.has_suspect |= not await self._goes_on(self._end_race())
+
+        async def promote(_: Scene) -> None:
+            await self._await_leader()
+            if kinds.KILL in self._spec.named_kinds:
+                await self._races.promote(node, self._watch.leader or node)
+
+        return await play(stage, node, handovers.around(run, promote)) and await self._end_race()
+
+    async def _end_race(self) -> bool:
         self._load.hush(())
         return await self._recover()
 
@@ -477,7 +506,7 @@ class Walk:
 
     async def _slow_down(self) -> None:
         for kind in self._slowing:
-            spec = moves.draw(kind, tuple(self._present()), self._draws, **moves.SLIGHT[kind])
+            spec = moves.draw(kind, (*self._present(), *self._terrain.stores), self._draws, **moves.SLIGHT[kind])
             await self._faults.keep(spec, self._tasks)
 
     async def _start_background(self) -> None:

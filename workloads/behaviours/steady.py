@@ -11,6 +11,7 @@ So here a key is dropped at its first error. The clients have two roles:
 A walk of faults orders a `read_back` in each epoch. Without a walk, a node is asked when its silence ends. The final
 phase demands the suspect keys. A read-back also *takes over* the locks whose fixed leases have ended while their
 holders' node is away. Those holders then check and renew again, since only now would a yes be wrong.
+A walk can also make `ordered_calls` on keys of its own, which come before all others.
 
 With `overrun`, writers abandon that share of their kept locks, one each at most, so that a later run can demand them.
 They also leave that share of their failed releases at that, as most applications do, instead of repeating them.
@@ -41,6 +42,7 @@ from checker.operations import LOST
 from workloads.behaviours.key_ledger import KeyLedger
 from workloads.behaviours.lease_scripts import CAST, GAP_NS, WAITER, LeaseScripts
 from workloads.behaviours.node_activity import NodeActivity
+from workloads.behaviours.ordered_calls import OrderedCalls
 from workloads.behaviours.read_back import MUST_BE_FREE, MUST_BE_HELD, TAKE_OVER, ReadBack
 from workloads.behaviours.steady_client import KEPT_MAX, RETRY_NS, Client, Hold, Request
 from workloads.generators.client_state_machine import NS_PER_MS, OBSERVATIONS, names
@@ -52,6 +54,8 @@ KIND = "steady"
 #: Signals: a fault begins or ends; no more faults follow, and every node serves; the time for recovery is over. The
 #: last two end the workload.
 FAULTS_CHANGE, ROLL_CALL, FAULTS_OVER = "faults.change", "faults.roll-call", "faults.over"
+#: The signal that a call has been ordered.
+ORDERED = "calls.ordered"
 
 #: Without this rest after an error, the clients of a dead node would take the CPU from the others.
 BACKOFF_MS = 100, 700
@@ -102,6 +106,7 @@ class Steady:
         self._last_released: str | None = None
         self._nodes: defaultdict[str | None, _Node] = defaultdict(_Node)
         self._clients = [Client(thread, thread < max(1, spec.clients // 3)) for thread in range(spec.clients)]
+        self.ordered = OrderedCalls(spec, self._clients, self._fresh)
         self._is_walked = self._trusts_leases = False
         self._after_silence: set[str] = set()
         self._away: Collection[str] = ()
@@ -111,10 +116,12 @@ class Steady:
 
     # What a walk of faults asks for (`nemesis.walk.load`)
 
-    def follow_walk(self, *, trusts_leases: bool) -> None:
+    def follow_walk(self, *, trusts_leases: bool, plays_scripts: bool = True) -> None:
         """Take orders. With `trusts_leases`, a key that is granted during another holder's lease is suspect too."""
         self._trusts_leases = trusts_leases
         self._is_walked = True
+        if not plays_scripts:
+            self._scripts = None
         if self._scripts is not None:
             for client in self._clients[: len(self._clients) * 2 // 3]:
                 client.is_rival = True
@@ -209,6 +216,8 @@ class Steady:
         """Return the client's call if one is due, or else when (ns) to look again."""
         if client.calls == self._spec.operations:
             return now + IDLE_NS
+        if (ordered := self.ordered.take(client)) is not None:
+            return ordered
         if client.is_rushed:
             client.is_rushed = False
             return self._acquire(client, self._write(client))
@@ -324,6 +333,7 @@ class Steady:
         client = self._clients[thread]
         if client.call is None or (client.call.f, client.call.key) != (event.f, event.key):
             # The harness records a release, which was never called, for each lock of a client whose process has ended.
+            self.ordered.forget(client, str(event.key))
             if (hold := client.hold_of(event.key)) is not None:
                 self._drop(client, hold)
                 self.ledger.note_unknown(hold.key)
@@ -338,6 +348,8 @@ class Steady:
     def _signalled(self, signal: object, now: int) -> None:
         if signal == FAULTS_CHANGE:
             self._keep_next_grants()
+        elif signal == ORDERED:
+            self._wake()
         elif signal in (ROLL_CALL, FAULTS_OVER):
             self._end_ns = min(self._end_ns, now)
             for client in self._clients:
@@ -352,6 +364,10 @@ class Steady:
         node.calls_ns.pop(client.thread, None)
         request, client.request, client.call = client.request, None, None
         answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
+        if self.ordered.complete(client, event):
+            if answered:
+                node.note_answer(event.time)
+            return
         if not answered:
             self._failed(client, node, request, event)
         elif event.error != GAVE_UP:  # a waiter may give up without having reached its node

@@ -61,6 +61,8 @@ class Grant:
     leave: Callable[..., Any] | None = None
     #: Whether the adapter has built an object for it that no later acquire can use.
     single_use: bool = False
+    #: The lease of its acquire.
+    lease_s: float = 0
 
 
 async def maybe_await(result: Any) -> Any:

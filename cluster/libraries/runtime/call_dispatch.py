@@ -176,6 +176,7 @@ class Client:
             grant = None
         if grant is None:
             return {"fail": "refused"}
+        grant.lease_s = call["lease_s"]
         self._grants[call["lock"]] = grant
         call["granted"] = True
         token = await maybe_await(form.adapter.token(grant.lock)) if hasattr(form.adapter, "token") else None
@@ -234,7 +235,8 @@ class Client:
         self._instances[0].method("renew")
         if (grant := self._grants.get(call["lock"])) is None:
             return {"fail": PROCESS_GONE}
-        renewed = await maybe_await(grant.form.adapter.renew(grant.lock))
+        terms = [call["lease_s"] or grant.lease_s] if "lease_s" in call else []
+        renewed = await maybe_await(grant.form.adapter.renew(grant.lock, *terms))
         return {"fail": "not-held"} if renewed is False else {"ok": {}}
 
     async def held(self, call: Message) -> Message:

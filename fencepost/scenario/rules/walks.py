@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator
 
 from cluster.registry import UnknownNameError
-from fencepost.scenario import fault_plan
+from fencepost.scenario import adapters, fault_plan
 from fencepost.scenario.model import Scenario
 from nemesis.kinds import REPEATED
 from nemesis.partition_shapes import minority
 from nemesis.spec import Problem
-from nemesis.walk.move_names import RACES, kinds_of
+from nemesis.walk import handovers
+from nemesis.walk.move_names import RACES, kinds_of, name_of
+from workloads.behaviours import steady
 
 
 def problems(scenario: Scenario) -> Iterator[Problem]:
@@ -30,5 +33,19 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
         for move in spec.listed(REPEATED):
             if missing := sorted(kinds_of(move) - set(spec.named_kinds)):
                 yield Problem(f"{field}.{REPEATED}", move, f"{' and '.join(missing)} in `kinds` for that move")
-            elif move in RACES and not minority(scenario.nodes):
+            elif name_of(move) in RACES and not minority(scenario.nodes):
                 yield Problem(f"{field}.{REPEATED}", move, "three or more nodes for that move")
+            elif move in handovers.HANDOVERS and (lack := _lack(scenario, move)):
+                yield Problem(f"{field}.{REPEATED}", move, f"{lack} for that move")
+
+
+def _lack(scenario: Scenario, handover: str) -> str | None:
+    if scenario.workload.kind != steady.KIND:
+        return f"the workload {steady.KIND}"
+    if handovers.needs_store(handover) and not scenario.stores():
+        return "a Compose project whose nodes depend on a store"
+    if handovers.needs_longer_renewals(handover):
+        with contextlib.suppress(UnknownNameError):  # reported elsewhere
+            adapter = adapters.for_scenario(scenario)
+            return None if adapter and adapter.renews_for_any_lease else "an adapter with `renew(lock, lease_s)`"
+    return None

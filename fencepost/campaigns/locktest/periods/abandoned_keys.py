@@ -41,10 +41,12 @@ class Abandoned:
     taken: Taken
     #: For how long its lease had run when its period ended.
     age_ms: int = 0
+    #: The longest lease that a renewal has asked for.
+    renewed_ms: int = 0
 
     @property
     def lease_ms(self) -> int:
-        return int(self.acquire.value["lease_ms"])
+        return max(int(self.acquire.value["lease_ms"]), self.renewed_ms)
 
 
 @dataclass(slots=True)
@@ -81,7 +83,9 @@ def left_by(attempt: Attempt) -> list[Abandoned]:
     for calls in history.by_key.values():
         if (key := _abandoned(calls, timeline)) is not None:
             began_ns = max(elected_ns, *(call.last_time for call in calls if not refused(call)))
-            left.append(replace(key, age_ms=max(0, history.events[-1].time - began_ns) // 1_000_000))
+            age_ms = max(0, history.events[-1].time - began_ns) // 1_000_000
+            renewed_ms = max((call.value.get("lease_ms") or 0 for call in calls if call.f == "renew"), default=0)
+            left.append(replace(key, age_ms=age_ms, renewed_ms=renewed_ms))
     return left
 
 

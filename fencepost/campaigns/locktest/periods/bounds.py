@@ -26,6 +26,7 @@ from fencepost.campaigns.locktest.judging.attempt import Attempt
 from fencepost.campaigns.locktest.periods.periods import Bounds
 from fencepost.runs.final_phase import EXTENSION
 from nemesis.kinds import FAILOVERS
+from nemesis.walk import handovers
 from nemesis.walk.moves import outages
 
 #: After this many faults of one sort, some have hit the leader and lasted until it was replaced.
@@ -62,15 +63,17 @@ class Measurements:
         timeline = attempt.evidence.timeline
         operations = attempt.evidence.history.operations
         grants = [call for call in operations if (call.f, call.outcome) == ("acquire", "ok")]
-        for fault in timeline.faults:
+        walks = attempt.case.scenario.nemesis
+        # A handover's calls are no steady load, so they do not show when the service was back.
+        is_loaded = not any(walk.given().get("steps") in handovers.DECKS for walk in walks)
+        for fault in timeline.faults if is_loaded else ():
             if fault.took_effect and outages([fault.kind]) and self._measured[_crashes(fault.kind)] < MEASURED_AFTER:
                 self._measure(fault, grants, timeline)
-        walks = attempt.case.scenario.nemesis
         # A bug that shows in every failover ends each such period early, and must not keep the search from the others.
         is_enough = timeline.final is not None or self._probed == {True, False}
         if is_enough and any(("steps", FAILOVERS) in walk.options for walk in walks):
             self.has_failover = True
-        if not (attempt.violated or attempt.violations or attempt.doubts or attempt.gap):
+        if is_loaded and not (attempt.violated or attempt.violations or attempt.doubts or attempt.gap):
             self.outage_s = max(self.outage_s, _longest_silence_s(grants))
 
     def _measure(self, fault: Fault, grants: Sequence[Operation], timeline: Timeline) -> None:

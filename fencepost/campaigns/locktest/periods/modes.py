@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from cluster.places.base import DISK_FAULTS, SHAPING, Capability
 from nemesis import kinds
+from nemesis.walk import handovers
 from nemesis.walk.load import FULL_RATE, LOW_RATE
 from nemesis.walk.moves import MOVES, SLIGHT
 
@@ -82,8 +83,34 @@ LEASES = Mode(kinds.ALL_NODES, 12, (kinds.CLIENT_KILL, kinds.CLIENT_PAUSE, *SLIG
 _OTHERS = tuple(kind for kind in MOVES if kind in SLIGHT or kind not in (*EPOCHS.main, *LEASES.main))
 HINDRANCES = Mode(kinds.SINGLE, 25, (kinds.KILL, kinds.POWER_CUT), _OTHERS, count=4, rate=50)
 
+
+def _of_handovers(steps: str, seconds: float, failovers: int, *, brief_lease: bool = False) -> Mode:
+    """Return a mode that ends once each move of its deck has run."""
+    return Mode(steps, seconds, (kinds.DELAY, *handovers.kinds_in(steps)), failovers=failovers, brief_lease=brief_lease)
+
+
+STORES = _of_handovers(kinds.STORES, 150, 0)
+OWNERS = _of_handovers(kinds.OWNERS, 90, 12)
+LAPSES = _of_handovers(kinds.LAPSES, 55, 6, brief_lease=True)
+VARIANTS = _of_handovers(kinds.VARIANTS, 60, 8)
+
 _PLAIN = ROTATIONS, SITUATIONS, CRASHES
 #: A search runs the opening, and then repeats the lap. Modes for one sort of cluster stay together, since there may be
 #: room for only one.
 OPENING = RACES, FAILOVERS, LEASES, *_PLAIN
 LAP = RACES, EXPIRIES, RACES, LEASES, EPOCHS, HINDRANCES, EPOCHS, HINDRANCES, *_PLAIN, *_PLAIN
+
+
+def opening(*, has_store: bool, has_leader: bool) -> tuple[Mode, ...]:
+    """Return the first modes. A verdict needs the store's faults, and races need an election to aim at."""
+    if has_store and not has_leader:
+        return STORES, OWNERS, LAPSES, VARIANTS, LEASES, FAILOVERS, RACES, *_PLAIN
+    if has_store or not has_leader:
+        return *[STORES] * has_store, RACES, FAILOVERS, OWNERS, LAPSES, LEASES, *_PLAIN
+    return OPENING
+
+
+def lap(*, has_store: bool) -> tuple[Mode, ...]:
+    if has_store:
+        return VARIANTS, STORES, OWNERS, LAPSES, VARIANTS, *LAP
+    return *LAP, OWNERS, LAPSES, VARIANTS

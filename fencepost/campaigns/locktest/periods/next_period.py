@@ -25,6 +25,7 @@ from fencepost.campaigns.locktest.periods.modes import Mode
 from fencepost.campaigns.locktest.periods.recorded_moves import RecordedMoves
 from fencepost.campaigns.locktest.periods.running_counts import RunningCounts
 from fencepost.campaigns.locktest.periods.situation_counts import SituationCounts
+from fencepost.campaigns.locktest.periods.store_faults import StoreFaults
 from fencepost.scenario import Scenario
 from nemesis.kinds import RANDOM
 from nemesis.walk.moves import outages
@@ -78,8 +79,10 @@ class Chooser:
         self._plan = plan
         self._replays = replays
         self.measurements = Measurements(declared_s=plan.base.recovery_ns / 1e9)
+        self.store = StoreFaults(plan)
+        self._has_repeated_stores = False
         #: The modes that come next. Each cluster takes the first of its own sort.
-        self.due = self._fitting(modes.OPENING)
+        self.due = self._fitting(modes.opening(has_store=bool(self.store.members), has_leader=bool(plan.roles)))
         #: How long the first cluster took to start.
         self.boot_s = 0.0
         promises = plan.subject.promises
@@ -105,12 +108,12 @@ class Chooser:
         """Return a period of at most `seconds`. It prefers kinds not yet `tried`, and has those to try `again`."""
         draws = self._draws(cluster, number)
         mode = self._next_mode(cluster, number, seconds)
-        if modes.FAILOVERS in self.due and not cluster.is_trial:
+        if mode is modes.RACES and modes.FAILOVERS in self.due and not cluster.is_trial:
             seconds -= self._short_leases_s
         # A replay must have all its kinds in time, or it would show nothing.
         untried = [kind for kind in cluster.kinds if self._replays and kind not in tried]
         drawn = *mode.draw_kinds(cluster.kinds, draws, tried), *again, *untried
-        named = [kind for kind in cluster.kinds if kind in drawn]
+        named = self.store.aimable([kind for kind in cluster.kinds if kind in drawn], mode.steps)
         wanted_s = max(mode.seconds, mode.failovers * self.measurements.usual_failover_s)
         left_s = max(periods.SHORTEST_S, seconds - 3 * self.measurements.usual_failover_s)  # to finish the last epoch
         sized = replace(mode, seconds=round(min(left_s, wanted_s, PERIOD_S_MAX)))
@@ -136,7 +139,7 @@ class Chooser:
         mode = next(mode for mode in self.due if cluster.is_equipped in (None, mode.is_equipped))
         self.due.remove(mode)
         if not any(other.is_equipped == mode.is_equipped for other in self.due):
-            self.due += self._fitting(modes.LAP)
+            self.due += self._fitting(modes.lap(has_store=bool(self.store.members)))
         return mode
 
     def _drop_failovers(self) -> None:
@@ -175,6 +178,10 @@ class Chooser:
     def learn(self, cluster: Cluster, period: Period, attempt: Attempt) -> None:
         """Take note of a period that has ended."""
         self.measurements.add(attempt)
+        self.store.add(attempt.chances)
+        if period.mode is modes.STORES and self.store.owed(cluster.kinds) and not self._has_repeated_stores:
+            self._has_repeated_stores = True  # a bug or a skipped fault has cut it short
+            self.due.insert(0, modes.STORES)
         if period.mode is not None:
             cluster.abandoned.add(attempt, random.Random(f"{attempt.case.scenario.seed}/abandoned"))
             cluster.mode = period.mode

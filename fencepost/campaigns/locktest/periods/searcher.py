@@ -345,6 +345,9 @@ class Searcher:
         omissions = self._state.omissions
         for kind, reason, blocks in self.totals.untested(self._kinds):
             omissions.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)
+        avoided = {*self.spec.skip, *self.log.unsafe_moves}
+        for fault in self._chooser.store.owed(self._kinds, avoided) if self.spec.kinds is None else ():
+            omissions.not_tested(fault, "no rival asked for a lock held across one; search for longer", blocks=True)
         if self._chooser.owes_expiry and self.spec.kinds is None:
             omissions.not_tested(EXPIRY, "the search ended before one had to expire")
         if self.totals.owes_full_crash and self.spec.kinds is None:
