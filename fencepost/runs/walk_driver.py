@@ -89,7 +89,7 @@ class WalkDriver:
             probes_leader=fault_plan.has_leader(scenario),
             stores=[member for store in scenario.stores() for member in store.services],
             backends=scenario.backends(),
-            has_fixed_leases=promises.lease == "ends",
+            promises=promises,
             renews_for_longer=adapter is not None and adapter.renews_for_any_lease,
             asks_deposed=adapter is not None,  # a stored simulation keeps its history
         )

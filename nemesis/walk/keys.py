@@ -14,6 +14,9 @@ from checker.claims.waits import has_worked
 from checker.error_reasons import HELD
 from checker.history import Event
 from checker.operations import LOST
+from checker.promises import Promises
+from nemesis.walk.contradictions import Contradictions
+from nemesis.walk.injections import now_s
 from nemesis.walk.load import Calls
 
 #: The first and the longest pause before a call is repeated. A dead node fails calls as fast as they come.
@@ -29,7 +32,8 @@ async def until_true(attempt: Callable[[], Awaitable[object]]) -> None:
 
 
 class Keys:
-    def __init__(self, calls: Calls) -> None:
+    def __init__(self, calls: Calls, promises: Promises) -> None:
+        self._contradictions = Contradictions(promises)
         self._calls = calls
         #: The latest grant of each key for which no release has been sent.
         self.held: dict[str, Event] = {}
@@ -37,19 +41,41 @@ class Keys:
         self.free: list[str] = []
         #: Whether the lock has refused an acquire. Until then, a rival might wait for the holder.
         self.can_refuse = False
-        #: Whether a key stays taken or unavailable. The next fault might repair it.
-        self.has_suspect = False
+        #: Whether a key stays taken or unavailable.
+        self.is_stuck = False
         #: The acquires of each key that have had no answer, and may hold it.
         self._unanswered: Counter[str] = Counter()
 
+    @property
+    def has_suspect(self) -> bool:
+        """Whether the walk should end. The next fault might repair the damage."""
+        return self.is_stuck or self._contradictions.found
+
     async def _acquire(self, node: str, key: str, *, must_be_free: bool = False) -> Event | None:
         """Return the grant or the refusal; None after an error."""
+        is_fresh, until_s = key not in self._unanswered, now_s() + self._calls.lease_s
         self._unanswered[key] += 1
         answer = await self._calls.acquire(node, key, must_be_free=must_be_free)
         if answer is None or not (answer.type == "ok" or answer.error == HELD):
             return None
         self._unanswered[key] -= 1
         self.can_refuse |= answer.error == HELD
+        if answer.type == "ok":
+            self._contradictions.note_grant(answer, until_s)
+        elif is_fresh:
+            self._contradictions.note_fresh_refusal()
+        return answer
+
+    async def _use(self, grant: Event, f: str, leases: int = 1) -> Event | None:
+        seen = self._contradictions
+        was_replaced, until_s = seen.is_replaced(grant), now_s() + leases * self._calls.lease_s
+        if f == "release":
+            seen.note_lease(grant, 0)
+        answer = await self._calls.use(grant, f, leases)
+        if answer is not None and f != "release":
+            seen.note_answer(grant, answer, was_replaced=was_replaced)
+            if (f, answer.type) == ("renew", "ok"):
+                seen.note_lease(grant, until_s)
         return answer
 
     async def take(self, node: str, key: str | None = None) -> Event | None:
@@ -68,24 +94,24 @@ class Keys:
         key = str(grant.key)
         if self.held.get(key) is grant:
             del self.held[key]
-        answer = await self._calls.use(grant, "release")
+        answer = await self._use(grant, "release")
         if answer is not None and answer.type == "ok" and key not in self.held and key not in self.free:
             self.free.append(key)
         return answer is None or has_worked(answer)
 
     async def renew(self, grant: Event, leases: int = 1) -> bool:
         """Try once to renew a grant for so many leases, and return whether another renewal could succeed."""
-        answer = await self._calls.use(grant, "renew", leases)
+        answer = await self._use(grant, "renew", leases)
         return answer is not None and (answer.type == "ok" or not has_worked(answer))
 
     async def check(self, grant: Event) -> None:
-        await self._calls.use(grant, LOST)
+        await self._use(grant, LOST)
 
     async def challenge(self, node: str, key: str) -> bool:
         """Let a rival ask for a key that may be held, and return whether the node answered."""
         answer = await self._acquire(node, key)
         if answer is not None and answer.type == "ok":
-            await self._calls.use(answer, "release")
+            await self._use(answer, "release")
         return answer is not None
 
     async def demand(self, node: str, key: str) -> None:
@@ -100,4 +126,4 @@ class Keys:
                 await self.release(answer)
                 return
             await asyncio.sleep(ISOLATED_NS / 1e9)
-        self.has_suspect = True
+        self.is_stuck = True

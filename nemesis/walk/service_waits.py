@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from msgspec.structs import replace
 
 from checker.claims.waits import NO_FAILOVER, NO_RECOVERY, Wait
 from checker.operations import LOST
+from checker.promises import Promises
 from nemesis.injector import Fault
 from nemesis.partition_shapes import majority
 from nemesis.walk.load import Load
@@ -46,11 +47,16 @@ class Terrain:
     #: The members of the nodes' stores, and all services that the nodes depend on.
     stores: Sequence[str] = ()
     backends: Sequence[str] = ()
-    #: Whether a lock costs its client no connection, session or thread, and whether a renewal can choose its lease.
-    has_fixed_leases: bool = False
+    promises: Promises = field(default_factory=Promises)
+    #: Whether a renewal can choose its lease.
     renews_for_longer: bool = False
     #: Whether a leader that a race has replaced must lead again, and answer for keys.
     asks_deposed: bool = False
+
+    @property
+    def has_fixed_leases(self) -> bool:
+        """Whether a lock costs its client no connection, session or thread."""
+        return self.promises.lease == "ends"
 
 
 class ServiceWaits:

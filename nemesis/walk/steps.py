@@ -122,7 +122,7 @@ Step = Callable[[Scene], Awaitable[object]]
 
 async def play(stage: Stage, node: str, steps: Iterable[Step]) -> bool:
     """Run the steps, heal their faults and release their locks. Return whether no key is suspect."""
-    keys = Keys(stage.calls)
+    keys = Keys(stage.calls, stage.terrain.promises)
     try:
         async with asyncio.TaskGroup() as tasks:
             scene = Scene(stage, node, keys, tasks)
@@ -344,7 +344,7 @@ async def ask(scene: Scene, every: int = 1) -> None:
     # Once all is healed, the checker takes a key that fails for this long for an outage.
     within_s = BRIEF_S if scene.active else scene.stage.terrain.recovery_s
     if not await scene.await_answers(scene.watched, node, within_s):
-        keys.has_suspect |= not scene.active
+        keys.is_stuck |= not scene.active
         return
     if keys.can_refuse:
         others = (grant for grant in scene.held() if grant not in scene.watched)

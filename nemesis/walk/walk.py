@@ -251,7 +251,7 @@ class Walk:
     async def _race_and_ask(self, stage: Stage, race: str, node: str) -> bool:
         async def run(scene: Scene) -> None:
             await self._races.run(race, node)
-            scene.keys.has_suspect |= not await self._goes_on(self._end_race())
+            scene.keys.is_stuck |= not await self._goes_on(self._end_race())
 
         async def promote(_: Scene) -> None:
             await self._await_leader()
