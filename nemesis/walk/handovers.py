@@ -57,7 +57,7 @@ def _behind_back(*faults: Step) -> Steps:
 def _troubled_takeover(*troubles: Step) -> Steps:
     """Return a move in which the heirs load hundreds of locks over bad links."""
     load: Steps = do.contest, _SLOW_HEIRS, _KILL, *troubles, do.await_takeover
-    return do.hold, do.hold_many, *load, do.ask, do.heal
+    return do.hold, do.hold_many, *load, do.end(DELAY), do.rest, do.ask
 
 
 def _at_round_token(multiple: int) -> Steps:
@@ -82,14 +82,14 @@ DECKS: Mapping[str, Mapping[str, Steps]] = {
         "cut-store": _disturbed(Strike(PARTITION, At.ALL_UPLINKS)),
         "crash-store": _amid_writes(Strike(KILL, At.STORE)),
         "power-off-store": _amid_writes(Strike(POWER_CUT, At.STORE)),
-        "jump-store-clock": (do.hold, Strike(CLOCK, At.STORE, _JUMP), Strike(KILL, At.NODE), do.heal_latest, do.ask),
+        "jump-store-clock": (do.hold, Strike(CLOCK, At.STORE, _JUMP), Strike(KILL, At.NODE), do.end(KILL), do.ask),
     },
     kinds.OWNERS: {
         "replace-owner": _behind_back(_SLOW_HEIRS, _ISOLATE),
         "stop-owner": (do.hold, do.contest, do.write, _STOP, do.await_takeover, do.ask_some, do.heal, do.ask),
         "cut-peers": (*_KEYS, do.write, Strike(PARTITION, At.PEER_LINKS), do.pass_on, do.heal, do.ask),
         "pause-owner": _behind_back(do.write, _PAUSE),
-        "take-over-many": _troubled_takeover(_RESET_HEIRS, do.wait(4, 5), do.heal_latest),
+        "take-over-many": _troubled_takeover(_RESET_HEIRS, do.wait(4, 5), do.end(RESET)),
         "write-late": _disturbed(Strike(STALL, At.ALL_UPLINKS)),
         "lose-writes+token-100": _at_round_token(100),
     },
@@ -106,7 +106,9 @@ DECKS: Mapping[str, Mapping[str, Steps]] = {
         "replace-owner+replies": _behind_back(do.write, Strike(PARTITION, At.REPLIES, takes_away=True)),
         "replace-owner+killed": _behind_back(_SLOW_HEIRS, do.write, _KILL),
         "stop-owner+slow": _behind_back(_SLOW_NODE, do.write, _STOP),
-        "take-over-many+stalled": _troubled_takeover(do.wait(1, 3), Strike(STALL, At.HEIRS_UPLINKS)),
+        "take-over-many+stalled": _troubled_takeover(
+            do.wait(1, 3), Strike(STALL, At.HEIRS_UPLINKS), do.wait(2, 4), do.end(STALL)
+        ),
         "write-late+replies": _disturbed(Strike(STALL, At.REPLIES)),
         "write-late+peers": _disturbed(Strike(STALL, At.PEER_LINKS)),
         "lose-writes": _disturbed(Strike(STALL, At.ALL_UPLINKS), _RESET_ONCE),

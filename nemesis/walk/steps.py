@@ -207,7 +207,7 @@ async def write(scene: Scene) -> None:
     async def keep_writing(node: str) -> None:
         for number in itertools.count(1):
             grant = await scene.keys.take(node)
-            if grant is not None and (number % 3 == 0 or not scene.stage.terrain.has_fixed_leases):
+            if grant is not None and (scene.stage.draws.random() < 1 / 3 or not scene.stage.terrain.has_fixed_leases):
                 await scene.keys.release(grant)
             await asyncio.sleep(number / 100 if grant else RETRY_S)
 
@@ -309,9 +309,15 @@ async def heal(scene: Scene) -> None:
     scene.is_away = False
 
 
-async def heal_latest(scene: Scene) -> None:
-    if scene.active:
-        await scene.stage.faults.heal(scene.active.pop())
+def end(kind: str) -> Step:
+    """Return a step that heals only the faults of one kind."""
+
+    async def heal_kind(scene: Scene) -> None:
+        for fault in [fault for fault in scene.active if fault.kind == kind]:
+            scene.active.remove(fault)
+            await scene.stage.faults.heal(fault)
+
+    return heal_kind
 
 
 # Asking

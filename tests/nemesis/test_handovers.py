@@ -18,7 +18,7 @@ EXPOSED = [
     ("power-off-store", "power-cut loses the last writes", "mutual-exclusion"),
     ("replace-owner", "keeps old entries", "answers"),
     ("take-over-many", "loads one page", "mutual-exclusion"),
-    ("strand-holders", "serves when replaced", "told"),
+    ("strand-holders", "serves when replaced", "mutual-exclusion"),
     ("hand-over-renewed", "forgets renewals", "mutual-exclusion"),
     ("hand-over-extended", "forgets a longer lease", "mutual-exclusion"),
 ]

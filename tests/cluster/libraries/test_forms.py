@@ -44,6 +44,26 @@ async def token(client, key, **usage):
     return (await client.using(**usage).acquire(key, 1000, 0)).value["token"]
 
 
+RENEWS = """
+class Lock:
+    def __init__(self, server): ...
+    def acquire(self, key, lease_s, wait_s): return key
+    def release(self, lock): ...
+    def renew(self, lock, {0}=7): return {0} == int(lock)
+"""
+
+
+@pytest.mark.parametrize(("parameter", "leases_s"), [("lease_s", ("5", "2")), ("tries", ("7", "7"))])
+async def test_a_renewal_gets_its_own_lease_or_that_of_its_acquire_if_it_takes_one(
+    parameter, leases_s, start, tmp_path
+):
+    (tmp_path / "renews.py").write_text(RENEWS.format(parameter))
+    _, client = await start("Lock", "renews")
+    for expected, lease_ms in zip(leases_s, (5000, None), strict=True):
+        grant = (await client.acquire(expected, 2000, 0)).value["grant"]
+        assert (await client.renew(expected, grant, lease_ms)).type == "ok"
+
+
 async def test_calls_reach_the_named_thread_child_and_instance(start):
     clients, client = await start("Identifies")
     for field in ("thread", "child", "instance"):

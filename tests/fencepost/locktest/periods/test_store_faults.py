@@ -4,11 +4,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from checker import Promises
+from checker import History, Promises
 from checker.chance_counts import ANY, ONE_HOLDER, STORE_CRASH, STORE_OUTAGE, STORE_POWER, Count, FaultCounts
+from checker.timeline import Timeline
 from cluster.container_spec import Role, Tier
-from fencepost.campaigns.locktest.periods import modes
+from fencepost.campaigns.locktest.periods import abandoned_keys, modes
 from fencepost.campaigns.locktest.periods.store_faults import REQUIRED, StoreFaults
+from tests.checker import script
 from tests.fencepost.locktest.periods.scripted_search import KINDS, search
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 
@@ -51,8 +53,15 @@ def test_the_store_comes_first(has_leader):
 
 
 @pytest.mark.parametrize(
-    ("owed", "spec", "exit_code"), [((), {}, 0), (REQUIRED, {}, 2), (REQUIRED, {"kinds": ("kill",)}, 0)]
+    ("owed", "spec", "exit_code"), [((), {}, 0), (REQUIRED, {}, 3), (REQUIRED, {"kinds": ("kill",)}, 0)]
 )
 def test_only_a_replay_passes_while_a_fault_is_owed(owed, spec, exit_code, monkeypatch):
     monkeypatch.setattr(StoreFaults, "owed", lambda *_: list(owed))
     assert search(periods=2, **spec)[0].exit_code == exit_code
+
+
+@pytest.mark.parametrize(("renewed_ms", "lease_ms"), [(1000, 3000), (15_000, 15_000)])
+def test_an_abandoned_key_may_last_for_its_longest_lease(renewed_ms, lease_ms):
+    history = History.of(script.events(f"0 acquire a lease_ms=3000\n0 ok\n0 renew a lease_ms={renewed_ms}\n0 ok"))
+    evidence = SimpleNamespace(history=history, timeline=Timeline.of(history.events))
+    assert [key.lease_ms for key in abandoned_keys.left_by(SimpleNamespace(evidence=evidence))] == [lease_ms]
