@@ -1,7 +1,9 @@
 """Cuts outlines out of a failing history, without running anything.
 
 A trial that fails ends at once, and one that passes plays all its rounds. So the first draft is the one that is
-likeliest to fail: the key's own steps, every fault since the first of them, and the writes in between.
+likeliest to fail: the key's own steps, every fault since the first of them, and the writes in between. But a search
+reads its keys back after each move, so there the faults of the last move come first. The others make a story slow, and
+bring elections that must go the same way.
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ from typing import Any
 
 from checker import Finding
 from checker.faults.traits import Topology, traits
+from checker.severity import is_safety
 from fencepost.campaigns.replays.reduction.background import (
     WARM_UP_S,
     with_long_log,
@@ -28,6 +31,7 @@ from fencepost.results.diagnosis.first_violations import shown_s
 from fencepost.scenario import Scenario
 from nemesis import kinds
 from nemesis.spec import FaultSpec
+from nemesis.walk.move_names import MOVE
 
 #: A key of the search lives through six changes of the topology, each with a restart or a second node.
 FAULTS_MAX = 12
@@ -73,7 +77,11 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
     broken = [action for action in UPKEEP if action == broken_call(finding)]
     if broken and own.shows_at_end:
         own = with_use_after_faults(own, broken[0], lease_ms)
-    found = {"own steps": with_warm_up(own, broken, lease_ms)}
+    found = {}
+    latest = _of_last_move(touching, cluster)
+    if calls and is_safety(finding.claim) and latest != touching:
+        found["last move"] = with_only(latest, ordered.only_own_steps())
+    found["own steps"] = with_warm_up(own, broken, lease_ms)
     for forced in own.only_cited().with_leader_cut_off_first():
         found["leader cut off first"] = forced
     found["original pauses"] = paced
@@ -83,6 +91,14 @@ def drafts(finding: Finding, cluster: Cluster, base: Scenario, options: Options)
     found["load"] = _under_load(paced if touching else whole.without(faults[:-1]))
     found["load and earlier faults"] = _under_load(wide)
     return {name: draft for name, draft in found.items() if draft.calls or draft.faults or draft.under_load}
+
+
+def _of_last_move(faults: list[Fault], cluster: Cluster) -> list[Fault]:
+    """Return those of the faults that belong to the same move as the last. Without moves, all do."""
+    last_s = max((fault.start_s for fault in faults), default=0)
+    moves_s = (cluster.seconds(event.index) for event in cluster.history.events if event.f == MOVE)
+    began_s = max((time_s for time_s in moves_s if time_s <= last_s), default=-math.inf)
+    return [fault for fault in faults if fault.start_s >= began_s]
 
 
 def _with_answers_before_cuts(outline: Outline) -> Outline:
