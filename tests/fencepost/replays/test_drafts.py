@@ -216,3 +216,16 @@ def test_two_refusals_count_as_one_turn_of_the_other_writes(base):
 
     refusals = [call(4 + turn / 50, 2, "acquire taken", "fail held") for turn in range(20)]
     assert written(*refusals) == written() + 10
+
+
+def test_a_search_s_last_move_is_tried_before_all_faults_of_the_key(base):
+    moves = [(at, 'nemesis move {"move": "kill-leader"}') for at in (1.5, 4.5, 11.5)]
+    first, second, *_ = drafted(base, *CHAIN, moves).values()
+    assert [[int(fault.start_s) for fault in draft.faults] for draft in (first, second)] == [[5, 9], [2, 5, 9]]
+
+
+def test_a_clock_stays_shifted_although_the_calls_under_it_are_quick(base):
+    grants = call(1, 1, "acquire a lease_ms=60000", "ok 1"), call(5, 2, "acquire a lease_ms=60000", "ok 2")
+    first, *_ = drafted(base, *grants, call(2.5, 1, "renew a 1 lease_ms=60000"), fault("clock", "n1", 2, 4)).values()
+    story = retold(first, base, 1, releases=True)
+    assert [step.at_ns for step in story.workload.steps if step.id in story.nemesis[0].until] == [2 * 10**9]

@@ -374,6 +374,12 @@ class _Story:
         is_under_fault = any(fault.end_s >= self._now_s for fault in self._faults)
         return self._pause_s() if is_under_fault and self._pause_s() >= GRAIN_S else 0
 
+    def _sweep_s(self, fault: Fault) -> float:
+        """Return how long a clock stays shifted after the steps under it, for a periodic sweep of leases to see it."""
+        last = self._outline.decisive
+        is_hidden = fault.spec.fault == kinds.CLOCK and last is not None and fault.end_s < last.end_s
+        return fault.end_s - fault.verified_s if is_hidden and not self._outline.paced else 0
+
     def _by_role(self, fault: Fault) -> FaultSpec:
         nodes = self._outline.nodes
         if fault.spec.cuts is None and set(fault.targets) == set(nodes):
@@ -401,7 +407,7 @@ class _Story:
         if self._after[-1] == spec.id or (is_idle and math.isfinite(fault.end_s)):
             lasted_s = fault.end_s - fault.verified_s if math.isfinite(fault.end_s) else 0
             self._faults[fault] = replace(spec, for_ns=max(FOR_NS_MIN, _rounded_ns(lasted_s)))
-        elif pause_s := self._lease_pause_s():
+        elif pause_s := self._lease_pause_s() or self._sweep_s(fault):
             self._faults[fault] = replace(spec, until=(self._wait(tuple(self._after), pause_s),))
             self._after = []
         else:
