@@ -370,6 +370,7 @@ _RECORDS = (
             case.narrator,
             case.timeline,
             margin_s=case.options.overtaking_s_min,
+            tolerated=case.exemptions.tolerated,
             recovery_ns=case.exemptions.recovery_ns,
         ),
         severity=Severity.AVAILABILITY, family=Family.FAIRNESS, subject=Subject.LOCK, rank=UNRANKED,

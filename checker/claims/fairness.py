@@ -5,6 +5,7 @@ waiter was overtaken if such a request got a smaller token, or was granted durin
 
 The queue lives in the leader's memory, and requests can be lost. A waiter is therefore exempt if a fault hit a server
 or one of the two clients, or the leader changed, during its wait. It must queue again one recovery bound later.
+A fault of followers that neither client uses exempts nothing, and nor does a slight delay within the margin.
 """
 
 from __future__ import annotations
@@ -15,27 +16,39 @@ from checker.bounds import RECOVERY_NS
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
 from checker.faults.affected_clients import affected_by
+from checker.faults.fault_scope import is_slight
+from checker.faults.tolerated_faults import ToleratedFaults
 from checker.history import History, Operation
 from checker.operations import OPEN, wait_end
 from checker.timeline import NANOSECONDS, Leader, Timeline
-from checker.verdict import ClaimResult, Finding, Verdict
+from checker.verdict import ClaimResult, Fault, Finding, Verdict
 
 CLAIM = "order"
 
 
 def check(
-    history: History, narrator: FindingBuilder, timeline: Timeline, *, margin_s: float, recovery_ns: int = RECOVERY_NS
+    history: History,
+    narrator: FindingBuilder,
+    timeline: Timeline,
+    *,
+    margin_s: float,
+    recovery_ns: int = RECOVERY_NS,
+    tolerated: ToleratedFaults | None = None,
 ) -> ClaimResult:
     findings: list[Finding] = []
     waiters = overtaken = 0
     exempt: set[int] = set()
     timeline = timeline.with_attempts()
     changes = [after for _, after in timeline.leader_changes()]
+    margin_ns = int(margin_s * NANOSECONDS)
     for operations in history.by_key.values():
         waiting = [one for one in operations if one.f == "acquire" and one.value.get("wait_ms") and _waited(one)]
         waiters += len(waiting)
-        for waiter, other in _overtaken(waiting, operations, int(margin_s * NANOSECONDS)):
-            if _may_have_lost_place(waiter, other, timeline, changes, recovery_ns):
+        for waiter, other in _overtaken(waiting, operations, margin_ns):
+            faults = timeline.active(waiter.index, max(waiter.end, other.end))
+            if tolerated is not None:
+                faults = tuple(fault for fault in faults if not _spares(fault, (waiter, other), tolerated, margin_ns))
+            if _may_have_lost_place(waiter, other, faults, timeline, changes, recovery_ns):
                 exempt.add(waiter.index)
                 continue
             overtaken += 1
@@ -46,13 +59,28 @@ def check(
     return ClaimResult(verdict, tuple(findings[: narrator.findings_max]), numbers, waiters - len(exempt), exempted)
 
 
+def _spares(fault: Fault, calls: Sequence[Operation], tolerated: ToleratedFaults, margin_ns: int) -> bool:
+    """Return whether a fault of servers cannot have changed the order of these calls."""
+    impact = tolerated.impacts.by_id[fault.id]
+    if is_slight(fault.kind, tolerated.timeline.details.get(fault.id, {})):
+        return impact.lag < margin_ns
+    # Together with others, it may have left no majority.
+    joint = tolerated.impacts.of_servers(max(impact.start, calls[0].invoke.time), min(impact.end, calls[0].last_time))
+    return impact.outage and all(tolerated.spares(call, one) for call in calls for one in (impact, *joint))
+
+
 def _may_have_lost_place(
-    waiter: Operation, other: Operation, timeline: Timeline, changes: Sequence[Leader], recovery_ns: int
+    waiter: Operation,
+    other: Operation,
+    faults: Sequence[Fault],
+    timeline: Timeline,
+    changes: Sequence[Leader],
+    recovery_ns: int,
 ) -> bool:
     end = max(waiter.end, other.end)
     since_s = (other.invoke.time - recovery_ns) / NANOSECONDS
     clients = {timeline.client(waiter.process), timeline.client(other.process)}
-    for fault in timeline.active(waiter.index, end):
+    for fault in faults:
         touched = affected_by(fault) if timeline.clients else None
         if (touched is None or touched & clients) and (fault.end_s is None or fault.end_s >= since_s):
             return True

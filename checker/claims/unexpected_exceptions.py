@@ -2,7 +2,8 @@
 
 A fault or leader change explains exceptions until their caller has recovered (`checker.faults.recovered_callers`);
 `available` judges calls that keep failing meanwhile. A short delay loses no message, so it explains a timeout and what
-follows from one, but no other exception (`_Trouble`).
+follows from one, but no other exception (`_Trouble`). Nor do the faults of followers that the client is known not to
+use, while its own node promptly serves others.
 
 An exception is also a fair answer to a misuse, so these calls are not judged:
 
@@ -26,6 +27,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
+from itertools import takewhile
 from typing import NamedTuple
 
 from checker import run_warnings
@@ -85,8 +87,10 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
                 judged += healthy
             elif call.outcome == "fail" or (call.completion.value or {}).get(EXPECTED) is True:
                 exempted[DECLARED] += 1
-            elif not healthy or call.index not in key.proper:
-                exempted[MISUSE if healthy else AFTER_FAULT] += 1
+            elif not healthy and not trouble.spared(call):
+                exempted[AFTER_FAULT] += 1
+            elif call.index not in key.proper:
+                exempted[MISUSE] += 1
             elif _may_be_refusal(call) and key.holds.overlapping(call.invoke.time, call.last_time):
                 exempted[UNDECLARED_REFUSAL] += 1
             else:
@@ -145,15 +149,21 @@ class _Trouble:
     def __init__(self, history: History, exemptions: Exemptions) -> None:
         self._client = exemptions.impacts.client
         self._involved = exemptions.clients
+        self._tolerated = exemptions.tolerated
         self._recovered = recovered_calls(history, exemptions)
         delays = [_Delay(start, FOREVER) for start, _ in exemptions.elections]
         # What a fault did that was abandoned and never undone is not known.
         attempts = exemptions.timeline.attempts
         delays += [_Delay(nanoseconds(fault.start_s), FOREVER) for fault in attempts if fault.end is None]
+        #: Until this time (ns), nothing but faults had happened.
+        self._only_faults_until = min((delay.start for delay in delays), default=FOREVER)
         for fault in exemptions.impacts.by_id.values():
             delays.append(_Delay(fault.start, _delay_ns(fault), fault.clients, self._involved.may_affect_all(fault)))
         self.first = min((delay.start for delay in delays), default=FOREVER)
+        #: When (ns) a call of each client first timed out.
+        self._first_timeouts: dict[int, int] = {}
         for call in filter(_timed_out, history.operations):
+            self._first_timeouts.setdefault(self._client(call), call.last_time)
             if self._involved.troubled_until(call) is not None:
                 delays.append(_Delay(call.last_time, FOREVER, frozenset({self._client(call)})))
         #: Since when ordinary exceptions and programming errors are explained, by the client that was hit; None: all.
@@ -170,9 +180,24 @@ class _Trouble:
         """Return why no fault explains the call's exception."""
         if call.index in self._recovered:
             return "its client had recovered from the last fault"
+        if self.spared(call):
+            return "the faults had hit only followers that its client does not use"
         if self.first <= call.last_time:
             return "no fault was more than a short delay for this client"
         return "no fault had occurred"
+
+    def spared(self, call: Operation) -> bool:
+        """Return whether the history shows that all faults so far left the call's client and its node working."""
+        tolerated = self._tolerated
+        if tolerated.promises.connects_to != "assigned" or call.last_time >= self._only_faults_until:
+            return False
+        if call.last_time >= self._first_timeouts.get(self._client(call), FOREVER):
+            return False
+        faults = list(takewhile(lambda fault: fault.start <= call.last_time, tolerated.impacts.all))
+        served = tolerated.unaffected_since(call, faults) if faults else None
+        if served is None or served > call.invoke.time:
+            return False
+        return tolerated.next_served(call.node, call.invoke.time) <= call.last_time + SETTLE_NS
 
     def explains(self, call: Operation) -> bool:
         """Return whether an earlier fault can explain that the call raised, or could have if it did not."""

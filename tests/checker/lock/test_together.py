@@ -92,6 +92,19 @@ def test_ways_to_use_unknown_acquires_are_told_apart() -> None:
     assert "in all 3 ways to assign the acquires of unknown outcome" in result.findings[0].message
 
 
+def test_a_later_grant_hides_no_conflict_between_earlier_tokens() -> None:
+    events = script.events(f"{EITHER_WAY}\n90 acquire z\n90 ok 99")
+    assert not exhaustive.linearizable(events, joint=True)
+    assert judge(events).verdict is Verdict.INVALID
+
+
+@pytest.mark.parametrize("is_in_time", [True, False])
+def test_a_dense_token_explains_no_refusal_before_its_acquire(is_in_time: bool) -> None:
+    unknown, refusal = "2 acquire a\n2 info\n", "3 acquire a\n3 fail held\n"
+    text = "1 acquire a\n1 ok 1\n1 release a 1\n1 ok\n" + (unknown + refusal if is_in_time else refusal + unknown)
+    assert (dense_tokens.decide(History.of(script.events(text)).operations) is None) is is_in_time
+
+
 @pytest.mark.slow
 def test_columns_find_the_same_in_the_same_words() -> None:
     refused = 0
