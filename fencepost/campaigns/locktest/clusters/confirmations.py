@@ -42,7 +42,7 @@ def confirmations(
     order, reverse = plan.orders(built.script.rounds[0].aim.node, built.roles, fresh)
     for claim in dict.fromkeys(cause.claim for cause in run.causes):
         first, *others = sorted((cause for cause in run.causes if cause.claim == claim), key=simplicity)
-        if is_retold and (first.proves_itself or run.shows_twice(first)):
+        if is_retold and (run.proves(first) or run.shows_twice(first)):
             continue
         second = [(one, state(one), 1, order) for one in others if state(one) != state(first)][:1]
         small = (first, state(first), 1, order), *second

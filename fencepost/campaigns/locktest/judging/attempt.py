@@ -28,7 +28,7 @@ from checker.verdict import Excused
 from cluster import systems
 from fencepost.campaigns.locktest.cases.case_scenario import KEY, Case
 from fencepost.campaigns.locktest.cases.requirements import Absent, Evidence, Unserved
-from fencepost.campaigns.locktest.judging import lock_coverage, surprises
+from fencepost.campaigns.locktest.judging import lock_coverage, surprises, symptoms
 from fencepost.results.lock_test import State
 from fencepost.results.of_run import below_floor
 from fencepost.runs.analysis import judging
@@ -111,6 +111,13 @@ class Attempt:
     @cached_property
     def violations(self) -> list[Finding]:
         return [found for found in self._findings if found.verdict is Verdict.INVALID and found not in self.waived]
+
+    @cached_property
+    def wrong_answers(self) -> list[Finding]:
+        """The violations of availability that one occurrence proves. A fault that was never healed explains any."""
+        if self.error:
+            return []
+        return [found for found in self.violations if symptoms.is_wrong_answer(found, self.evidence, self.promises)]
 
     @cached_property
     def doubts(self) -> list[Finding]:

@@ -1,7 +1,7 @@
 """Decides which violations are failures, from all runs of a test.
 
-1. A safety violation or a node's exit is a failure at once. Any other violation fails if a rerun repeats it, or
-   if its symptom occurs twice: in two runs of any cases, or by persisting in one.
+1. A safety violation, a node's exit or a definite wrong answer is a failure at once. Any other violation fails if a
+   rerun repeats it, or if its symptom occurs twice: in two runs of any cases, or by persisting in one.
 2. A violation is cleared only if an experiment shows its innocent cause. Failing to recur is not enough. If such a
    cause exists, but was not shown for this violation, the violation is a doubt.
 3. Two innocent causes are known, both of Fencepost's own making. *Forks*: the clients of first runs are forks of one
@@ -84,8 +84,7 @@ def is_repeated(log: RunLog, cause: Cause) -> bool:
 def is_confirmed(log: RunLog, cause: Cause) -> bool:
     """Return whether a cause is a failure. It is a doubt if an innocent cause is known that may explain it."""
     unclear = {*log.perhaps_forked, *_failed_only_beside_others(log)}
-    shown_clearly = any(cause in run.causes for run in log.runs if run not in unclear)
-    if shown_clearly and cause.proves_itself:
+    if any(run.proves(cause) for run in log.runs if run not in unclear):
         return True
     return is_repeated(log, cause) or _recurs(log, cause, unclear) or _persists(log, cause)
 
@@ -115,8 +114,10 @@ def confirmed_causes(log: RunLog) -> set[Cause]:
     """Return the failures that no later run can clear. Those of a shared server may yet prove innocent."""
 
     def is_final(cause: Cause) -> bool:
+        if cause.fault and any(run.proves(cause) for run in log.runs):
+            return True
         if cause.proves_itself:
-            return bool(cause.fault) or is_repeated(log, cause)
+            return is_repeated(log, cause)
         return is_repeated(log, cause) or _persists(log, cause) or (was_rerun(log, cause) and is_confirmed(log, cause))
 
     return set(filter(is_final, by_cause(log)))

@@ -51,6 +51,19 @@ class Run:
         unproven = ((cause, finding) for cause, finding in self.causes.items() if not cause.proves_itself)
         return {cause: symptoms.identity(finding) for cause, finding in unproven}
 
+    def proves(self, cause: Cause) -> bool:
+        """Return whether the run shows a cause in a way that needs no second occurrence."""
+        if cause not in self.causes:
+            return False
+        if cause.proves_itself:
+            return True
+        wrong_answers = self.attempt.wrong_answers
+        if self.causes[cause] in wrong_answers:
+            return True
+        # On a cluster, one cause stands for many keys, and its first may only have expired late.
+        cause_of = self.attempt.case.cause_of
+        return cause_of is not None and any(cause_of(wrong.claim, wrong.key) == cause for wrong in wrong_answers)
+
     def shows_twice(self, cause: Cause) -> bool:
         """Return whether the symptom of a cause persisted through a second wait."""
         if cause not in self.symptoms:

@@ -2,6 +2,9 @@
 
 Damage lasts, and a race that caused it may never recur. So a symptom that *persists* through a second wait has occurred
 twice: a lock that stays taken for twice its time, or an outage that goes on without load.
+
+A *definite wrong answer* needs no second occurrence, since no slow machine explains it: a key is refused although its
+last holder's release had succeeded. If a lease had to end first, or the call timed out, time is involved.
 """
 
 from __future__ import annotations
@@ -9,10 +12,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from itertools import takewhile
 
-from checker import Finding
+from checker import Finding, Promises
+from checker.bounds import REFUSALS_MIN
 from checker.claims import availability
 from checker.claims.hangs import HUNG
+from checker.error_reasons import Reason
+from checker.faults.disturbed_time import cited_calls
 from checker.history import OPEN, Operation
+from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import refused
 from checker.run_warnings import message_kind
 from checker.service import outages
@@ -21,6 +28,9 @@ from fencepost.campaigns.locktest.cases.requirements import Evidence
 from fencepost.runs.final_phase import demand_s
 from fencepost.scenario import Scenario
 from workloads.behaviours import steady
+
+#: The kinds of finding that cite a free key's last possible holder, if it had one, and then a failed acquire.
+_OF_FREE_KEYS = ("free-key", "stuck")
 
 
 def identity(finding: Finding) -> Hashable:
@@ -35,6 +45,24 @@ def identity(finding: Finding) -> Hashable:
 
 def is_hang(finding: Finding) -> bool:
     return finding.data.get("kind") == HUNG
+
+
+def is_wrong_answer(finding: Finding, evidence: Evidence, promises: Promises | None) -> bool:
+    """Return whether a violation is the definite refusal of a key that was released, or had never been taken."""
+    if finding.claim != availability.CLAIM or finding.data.get("kind") not in _OF_FREE_KEYS:
+        return False
+    *holders, cited = cited_calls(finding, evidence.history.operations)
+    calls = evidence.history.by_key[cited.key]
+    free_from = -1
+    if holders:
+        releases = calls_by_grant(calls, ("release",)).get(holders[0].index, ())
+        free_from = min((release.end for release in releases if release.outcome == "ok"), default=OPEN)
+    acquires = (call for call in calls if call.f == "acquire" and call.index > free_from)
+    while_free = takewhile(lambda call: call.outcome == "fail" or refused(call), acquires)
+    refusals = [call for call in while_free if call.reason is Reason.HELD]
+    # Unless its answers are definite, a library may report a single timeout as a refusal.
+    needed = 1 if promises is not None and promises.answers == "definite" else REFUSALS_MIN
+    return cited in refusals and len(refusals) >= needed
 
 
 def persists(finding: Finding, evidence: Evidence, scenario: Scenario) -> bool:

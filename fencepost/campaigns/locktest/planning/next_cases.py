@@ -9,6 +9,7 @@
 4. The order is by `Value`, and then each kind of fault has a case before any has two. Among equals the longest goes
    first, so that the others overlap with it. Under a time limit they keep the plan's order, the most telling first.
 5. If a suite's time limit cannot fit every case, those of usual value go in the order of their last run, oldest first.
+6. Under a time limit, a *suspect* comes before all new cases: a violation that is no failure until it has recurred.
 """
 
 from __future__ import annotations
@@ -68,6 +69,8 @@ class Job:
     #: None for a first run.
     question: Hashable = None
     confirms: Cause | None = None
+    #: Whether it confirms a suspect, under a time limit.
+    decides: bool = False
     #: Whether no other job may run beside it.
     quiet: bool = False
     #: Whether its violations are to be confirmed in a shorter case instead.
@@ -109,7 +112,7 @@ def next_cases(
 ) -> list[Job]:
     """Return the jobs that are worth starting, the best first. `spare_s` is the time that the test has left."""
     limited = math.isfinite(spare_s)
-    wanted = _wanted(planned, done, running, log)
+    wanted = _wanted(planned, done, running, log, limited=limited)
     if not limited:
         wanted.sort(key=_longest_first)
     begun = {job.name for job in running} | {one.job.name for one in done}
@@ -121,7 +124,7 @@ def next_cases(
             turns[job.kind] += 1
         value = _value(job, first_of_kind=turn == 0, limited=limited)
         valued = job if value is job.value else replace(job, value=value)
-        ranked.append(((valued.precedence, not job.quiet, turn if limited else 0), valued))
+        ranked.append(((valued.precedence, not job.decides, not job.quiet, turn if limited else 0), valued))
     return [job for _, job in sorted(ranked, key=lambda one: one[0])]
 
 
@@ -131,6 +134,8 @@ def _longest_first(job: Job) -> float:
 
 
 def _value(job: Job, *, first_of_kind: bool, limited: bool) -> Value:
+    if job.decides:
+        return Value.URGENT
     if job.quiet:
         return Value.URGENT if job.required else Value.QUIET
     if job.confirms and not limited:
@@ -141,17 +146,20 @@ def _value(job: Job, *, first_of_kind: bool, limited: bool) -> Value:
     return job.value
 
 
-def _wanted(planned: Sequence[Job], done: Sequence[Done], running: Collection[Job], log: RunLog) -> list[Job]:
+def _wanted(
+    planned: Sequence[Job], done: Sequence[Done], running: Collection[Job], log: RunLog, *, limited: bool
+) -> list[Job]:
     """Return the next run of each planned case that needs one, and whose question has reruns left."""
     history = grouped(done, lambda one: one.job.name)
     spent = _spent(done, running, log)
     busy = {job.name for job in running}
     is_repeated = cache(partial(confirmation.is_repeated, log))
+    is_suspect = cache(lambda cause: limited and not confirmation.is_confirmed(log, cause))
     wanted = []
     for job in planned:
         if job.name in busy:
             continue
-        options = _reruns(job, history[job.name], log, is_repeated) if job.name in history else [job]
+        options = _reruns(job, history[job.name], log, is_repeated, is_suspect) if job.name in history else [job]
         chosen = next((option for option in options if spent[option.question] < RERUNS_MAX), None)
         if chosen is None:
             continue
@@ -192,17 +200,25 @@ class _History:
         return len(self.own) == 1 and not (self.attempt.gap or self.attempt.doubts or self.starved)
 
 
-def _reruns(job: Job, done: Sequence[Done], log: RunLog, is_repeated: Callable[[Cause], bool]) -> Iterator[Job]:
+def _reruns(
+    job: Job,
+    done: Sequence[Done],
+    log: RunLog,
+    is_repeated: Callable[[Cause], bool],
+    is_suspect: Callable[[Cause], bool],
+) -> Iterator[Job]:
     """Yield the reruns that a case's runs call for, the most useful first."""
     history = _History(done)
     unconfirmed = [steps for one in history.own for steps in one.confirmations if not is_repeated(steps[0][0])]
+    unconfirmed.sort(key=lambda steps: not is_suspect(steps[0][0]))
     if unconfirmed and job.shrinks and not confirmation.cases_interfere(log):
-        unconfirmed = []
+        # The time may be up before a shorter case is found.
+        unconfirmed = [steps for steps in unconfirmed if is_suspect(steps[0][0])]
     if history.is_clear and not unconfirmed and not job.outdated:
         return
     rerun = replace(job, value=min(job.value, Value.RERUN))
     for steps in unconfirmed:
-        yield from _confirmation(rerun, steps, history, log)
+        yield from _confirmation(replace(rerun, decides=is_suspect(steps[0][0])), steps, history, log)
     attempt = history.attempt
     if attempt.unmet and attempt.case.fallback is not None and not history.last.run.causes:
         yield replace(rerun, case=attempt.case.fallback)

@@ -10,7 +10,8 @@ An unclear run blocks the verdict until it has been repeated, alone if it lacked
 4. When no job passes those rules, one that fits without a repeat runs alone. A cluster case, or a request case with an
    overhead, does so only before the first cluster case: after that, it would risk a verdict for one more case.
 
-Reruns, and the jobs on which the verdict or other cases depend, only have to fit themselves.
+Reruns, and the jobs on which the verdict or other cases depend, only have to fit themselves. The rerun of a suspect
+always starts, even in the time that is kept for cluster cases: without it, the test has no verdict.
 """
 
 from __future__ import annotations
@@ -46,10 +47,10 @@ class TimeLeft:
         return [replace(job, quiet=True) for job in last[:1]]
 
     def _left_s(self, job: Job) -> float:
-        return self.clusters_s if job.on_cluster else self.requests_s
+        return self.clusters_s if job.on_cluster or job.decides else self.requests_s
 
     def _fits(self, job: Job) -> bool:
-        if job.on_cluster and not job.quiet:
+        if job.on_cluster and not (job.quiet or job.decides):
             return job.seconds < self.clusters_s
         # The estimate is rough, and the job costs nothing that another could use.
         return self._left_s(job) > 0

@@ -157,7 +157,7 @@ class Executor:
         return Attempt(case, outcome, history, seconds)
 
     def cut_short(self) -> Iterator[Attempt]:
-        """Yield the cancelled runs that had recorded a safety violation or an exit. A symptom would need a rerun."""
+        """Yield the cancelled runs that had recorded a proof of a bug. A symptom would need a rerun."""
         return (attempt for attempt in self.cancelled() if attempt.violated)
 
     def cancelled(self, *, only_proof: bool = True) -> Iterator[Attempt]:
@@ -166,9 +166,12 @@ class Executor:
             if (folder := RunFolder(path)).history.exists():
                 stored = StoredRun(folder)
                 history = checker.read(folder.history)
-                claims = (claim for claim in stored.planned_rules.claims if proves_itself(claim) or not only_proof)
-                options = stored.planned_rules.options
-                results = stored.judge(history, Rules(tuple(claims), options))
+                results = stored.judge(history, stored.planned_rules)
+                if only_proof:
+                    whole = Attempt(case, Outcome(scenario, folder, results, enough="the test ended"), history, 0)
+                    proven = {finding.claim for finding in whole.wrong_answers}
+                    claims = (claim for claim in stored.planned_rules.claims if proves_itself(claim) or claim in proven)
+                    results = stored.judge(history, Rules(tuple(claims), stored.planned_rules.options))
                 timed_log.limit(folder, history, results)
                 if history.events:
                     outcome = Outcome(scenario, folder, results, enough="the test ended")

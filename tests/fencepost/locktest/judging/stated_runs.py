@@ -27,6 +27,7 @@ def run(*causes, confirms=None, history="1 inspect k", workload="script", nemesi
         "case": SimpleNamespace(scenario=scenario, **case),
         "evidence": Evidence(History.of(events(history)), Results({}, {}, {}, 0), None),
         "violations": list(findings.values()),
+        "wrong_answers": [],
         "violated": [cause.claim for cause in causes],
         "state": State.BROKEN if causes else State.HELD,
     }
