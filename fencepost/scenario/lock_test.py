@@ -110,7 +110,7 @@ class LockTestSpec:
 
     def selects(self, case: str) -> bool:
         if self.promises and not self.only:
-            return case in promise_cases.ALWAYS or promise_cases.covers(self.promises, case)
+            return promise_cases.is_always_run(case) or promise_cases.covers(self.promises, case)
         patterns = (spelling for pattern in self.only for spelling in renamed_cases.spellings(pattern))
         return not self.only or any(fnmatchcase(case.lower(), f"*{pattern}*") for pattern in patterns)
 

@@ -28,11 +28,11 @@ CASES: Mapping[Promise, tuple[str, ...]] = {
     Promise.FAILOVERS: ("cluster.kill.leader", "cluster.kill.primary"),
     Promise.FULL_CRASHES: ("cluster.restart-all",),
     Promise.CLOCKS: ("cluster.clock-forward.*", "server-clock"),
-    Promise.POWER: ("cluster.power-all", "server-power", "cluster.service-power.*"),
-    Promise.STORE_CRASHES: ("cluster.service-kill.*", "store-restart.*"),
-    Promise.STORE_POWER: ("cluster.service-power.*", "store-power.*"),
-    Promise.STORE_OUTAGES: ("cluster.service-cut.*", "cluster.store-lost.*", "store-cut.*"),
-    Promise.STORE_CLOCKS: ("cluster.service-clock-forward.*", "store-clock.*"),
+    Promise.POWER: ("cluster.power-all", "server-power"),
+    Promise.STORE_CRASHES: ("cluster.store-crash.*",),
+    Promise.STORE_POWER: ("cluster.store-power.*",),
+    Promise.STORE_OUTAGES: ("cluster.service-cut.*", "cluster.store-pause.*"),
+    Promise.STORE_CLOCKS: ("cluster.store-clock.*",),
     Promise.STOPS: ("cluster.stop.*",),
     Promise.CLIENT_KILLS: ("holder-killed", "waiter-killed"),
     Promise.CLIENT_PAUSES: ("holder-paused",),
@@ -44,7 +44,7 @@ CASES: Mapping[Promise, tuple[str, ...]] = {
     ),
 }
 #: The basic checks correct a wrong declaration, on which all cases depend. No count of chances shows a race, a short
-#: lease or wait that is off by half, or a deadline that a restart has changed.
+#: lease or wait that is off by half, a deadline that a restart has changed, or a loss that a node's cache hides.
 #: An upgrade is planned only if the user has named a previous release.
 ALWAYS = (
     "basic-checks",
@@ -54,7 +54,13 @@ ALWAYS = (
     "wait-11s",
     "server-restart-lease",
     "cluster.upgrade",
+    "cluster.store-crash.*",
+    "cluster.store-power.*",
 )
+
+
+def is_always_run(case: str) -> bool:
+    return any(fnmatchcase(case, pattern) for pattern in ALWAYS)
 
 
 def covers(promises: Iterable[Promise], case: str) -> bool:

@@ -30,9 +30,12 @@ from fencepost.campaigns.locktest.clusters import (
     faults,
     keep_alives,
     lock_states,
+    many_locks,
     operator_commands,
     other_services,
     restarts,
+    stores,
+    takeovers,
     upgrades,
 )
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, subject_of
@@ -59,6 +62,9 @@ CLUSTER_TOPICS = {
     "Deposed leaders": deposed_leaders,
     "Keep-alives": keep_alives,
     "Power cuts and stalled disks": disk_faults,
+    "Stores": stores,
+    "Takeovers through a store": takeovers,
+    "Many locks in a store": many_locks,
     "Other services": other_services,
     "Operators' commands": operator_commands,
     "Upgrades": upgrades,
@@ -156,12 +162,17 @@ def _cluster_cases(lock: LockUnderTest) -> Iterator[str]:
         f"shipped server gets only {code(*(one.name for one in faults.SHORT))} unless you pass `--thorough`."
     )
     yield from _section("### Lock states", ((one.name, one.title) for one in lock_states.STATES))
-    project = replace(lock.base, deployment=Deployment(commands=(("NAME", ()),), tiers=(Tier(Role.OTHER, ("NAME",)),)))
+    store = Tier(Role.OTHER, ("NAME",), is_backend=True)
+    project = replace(lock.base, deployment=Deployment(commands=(("NAME", ()),), tiers=(store,)))
     built = {
         faults: [*faults.FAULTS, *(replace(one, title=one.title + THOROUGH) for one in faults.pairs())],
         failing_links: failing_links.FAULTS,
         keep_alives: keep_alives.faults(lock),
         disk_faults: [disk_faults.in_command("NAME")],
+        stores: list(
+            stores.faults(project, replace(lock.promises, survives=("restart",), clock="monotonic", fsync="always"))
+        ),
+        takeovers: takeovers.faults(project, lock),
         other_services: other_services.faults(project, thorough=False),
         operator_commands: operator_commands.faults(project),
     }

@@ -93,6 +93,10 @@ CLUSTER_FAULTS = {
         *("upgrade", "transfer", "transfer-interrupted", "membership", "command-defrag", "power-command-defrag"),
     ),
     "patroni": ("service-kill", "service-cut"),
+    "tiered": (
+        *("store-crash", "store-power", "store-pause", "store-disk-stall", "store-clock", "store-lost"),
+        *("takeover-stall", "takeover-slow", "takeover-reset", "many-locks"),
+    ),
 }
 
 
@@ -382,6 +386,7 @@ def replayed(name, folder, tolerance=None, only=None):
             _in_order(executor.position),
             mock.patch.object(worker, "started", _cluster_for(lock)),
             mock.patch.object(Plan, "no_disks", None),
+            mock.patch.object(Plan, "without_volume", {}),
             _only_recorded_calls(recording["runs"]),
             _only_recorded_kinds(list(filter(selected, executor.recorded))),
             mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),

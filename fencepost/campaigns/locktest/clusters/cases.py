@@ -31,9 +31,12 @@ from fencepost.campaigns.locktest.clusters import (
     faults,
     keep_alives,
     lock_states,
+    many_locks,
     operator_commands,
     other_services,
     restarts,
+    stores,
+    takeovers,
     upgrades,
 )
 from fencepost.campaigns.locktest.clusters.faults import Aim, ClusterFault
@@ -63,6 +66,11 @@ def cluster_of(subject: LockUnderTest) -> Scenario | None:
     if cluster.is_deployed:
         return cluster
     return None if needs_namespaces(cluster) and privileges.unsupported() else cluster
+
+
+def with_store_or_peers(subject: LockUnderTest) -> Scenario | None:
+    """Return the scenario fields for the cluster cases. A single node gets those of its store, if it has one."""
+    return cluster_of(subject) or (subject.base if subject.base.stores() else None)
 
 
 def _is_sharded(base: Scenario) -> bool:
@@ -122,8 +130,13 @@ class Plan:
 
     @cached_property
     def no_disks(self) -> str | None:
-        """Why the nodes cannot get faulty disks; None if they can."""
+        """Why neither the nodes nor a store can get faulty disks; None if one of them can."""
         return disk_faults.unsupported(self.base)
+
+    @cached_property
+    def without_volume(self) -> Mapping[tuple[str, ...], str]:
+        """Why the disk faults with this `store` are impossible, although others are not."""
+        return disk_faults.without_volume(self.base)
 
     def selects(self, planned: Planned) -> bool:
         """Return whether `-k` selects the case, or names one that follows from the calls that it records."""
@@ -149,15 +162,27 @@ class Plan:
         return False
 
     def planned(self) -> list[Planned]:
-        is_brief = self._short and not self.subject.spec.promises  # each promise needs its own fault
-        wanted = faults.SHORT if is_brief else (*faults.FAULTS, *(faults.pairs() if self.subject.thorough else ()))
-        wanted += (*self._answered(), *other_services.faults(self.base, thorough=self.subject.thorough))
+        wanted = [fault for fault in self._wanted() if not fault.on_disk]
         targets = (self.roles or self.nodes)[: 1 if self._short else None]
         return [
             Planned(fault, target)
             for fault in usable(wanted, self.base)
             for target in ([None] if fault.untargeted else targets[: 1 if fault.first_role and self.roles else None])
         ] + list(self.on_disks() if Capability.CUT_POWER in fault_plan.capabilities(self.base) else ())
+
+    def _wanted(self) -> list[ClusterFault]:
+        subject = self.subject
+        of_services = other_services.faults(self.base, thorough=subject.thorough)
+        of_stores = [*self._of_stores, *many_locks.faults(self.base, subject)]
+        if len(self.nodes) == 1:
+            return [*of_stores, *(fault for fault in of_services if fault.store)]
+        is_brief = self._short and not subject.spec.promises  # each promise needs its own fault
+        of_nodes = faults.SHORT if is_brief else (*faults.FAULTS, *(faults.pairs() if subject.thorough else ()))
+        return [*of_nodes, *takeovers.faults(self.base, subject), *of_stores, *self._answered(), *of_services]
+
+    @cached_property
+    def _of_stores(self) -> list[ClusterFault]:
+        return list(stores.faults(self.base, self.subject.promises))
 
     @cached_property
     def by_majority(self) -> bool:
@@ -200,6 +225,9 @@ class Plan:
 
     def on_disks(self) -> Iterator[Planned]:
         """Yield the disk cases, whether or not this machine can run them. Most need only one target."""
+        yield from (Planned(fault, None) for fault in self._of_stores if fault.on_disk)
+        if len(self.nodes) == 1 or () in self.without_volume:
+            return
         targets = self.roles or self.nodes
         by_majority = self.by_majority
         wanted = disk_faults.wanted(self.subject.promises, by_majority=by_majority, short=self._short)
@@ -289,7 +317,7 @@ class Plan:
         if fault is not faults.NONE:  # `errors` judges calls before any fault, and this cluster has had some
             scenario = replace(scenario, checks=tuple(one for one in scenario.checks if one != ERRORS))
         # Losing a follower shows nothing about a failover.
-        essential = planned.target in self.roles[:1] and self.must_fail_over(fault)
+        essential = fault.essential or (planned.target in self.roles[:1] and self.must_fail_over(fault))
         case = self._case(planned, fault, title, script, scenario)
         return ClusterCase(replace(case, requires=tuple(requires), essential=essential), script, roles)
 

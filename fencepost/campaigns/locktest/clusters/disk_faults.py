@@ -141,6 +141,21 @@ def unsupported(base: Scenario) -> str | None:
     return machine_problem(base) or f"the system {base.system} does not declare where its data is (Feature.DATA)"
 
 
+def without_volume(base: Scenario) -> dict[tuple[str, ...], str]:
+    """Return the stores that cannot get a faulty disk although others can, each with the reason. () is the nodes."""
+    if not base.stores() or (deployment := container_fields.for_scenario(base)) is None:
+        return {}
+    from cluster.places.docker.compose import node_disks  # the Docker SDK is slow to import
+
+    if not (with_data := node_disks.with_data(deployment, base.system)):
+        return {}
+    lacking = {}
+    for store in ((), *(store.services for store in base.stores())):
+        if bare := [name for name in store or base.node_names() if name not in with_data]:
+            lacking[store] = node_disks.no_volume(deployment, bare[0])
+    return lacking
+
+
 def recorded(timeline: Timeline) -> tuple[dict[str, int], int] | None:
     """Return the calls that the target of a case's power cut made, and the milliseconds to wait for one of them.
 

@@ -10,7 +10,7 @@ from checker import Finding
 from checker.claims import mutual_exclusion
 from cluster.plurals import counted
 from fencepost.campaigns.locktest.cases.case_scenario import OF_CLIENTS, Case, Cause, Symptom, Waiver
-from fencepost.campaigns.locktest.clusters import disk_faults
+from fencepost.campaigns.locktest.clusters import disk_faults, stores
 from fencepost.campaigns.locktest.clusters.cases import ClusterCase, Plan, Planned
 from fencepost.campaigns.locktest.clusters.faults import ClusterFault
 from fencepost.campaigns.locktest.judging import root_causes
@@ -83,7 +83,8 @@ class DiskFollowUps:
         fault = planned.fault
         attempt = run.attempt
         self.work |= fault.on_disk
-        if fault.row != disk_faults.POWER_FAILURE or (fault.outage is not None and fault.outage.call is not None):
+        cuts_power = fault.row in (disk_faults.POWER_FAILURE, stores.POWER_FAILURE)
+        if not cuts_power or (fault.outage is not None and fault.outage.call is not None):
             return
         if any(cause.safety for cause in run.causes) and not attempt.case.unpromised:
             self._note(disk_faults.ADVICE)

@@ -25,6 +25,8 @@ def observe(round: Round, evidence: Evidence) -> Failover | None:
 
     A held lock that gets no answer is left out if the spare key is served: a quorum of votes cannot always tell.
     """
+    if not round.measures_failover:
+        return None
     if not round.fault.deposes or round.aim.follows or (span := _span(round, evidence)) is None:
         return None
     start, healing = span

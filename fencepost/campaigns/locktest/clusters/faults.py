@@ -138,6 +138,10 @@ class ClusterFault:
     first_role: bool = False
     #: Whether it needs a cluster of its own, which starts on the previous release.
     upgrades: bool = False
+    #: The members of the store that it hits, if it hits a whole one.
+    store: tuple[str, ...] = ()
+    #: Whether a test is incomplete without its case. For a failover, `Plan.must_fail_over` decides that.
+    essential: bool = False
     #: The class of its rounds, if it needs steps or evidence of its own. See `rounds.kind_of`.
     round: type | None = None
 
@@ -175,13 +179,16 @@ def _split(aim: Aim) -> list[FaultSpec]:
     return _cut([*_links(aim, [aim.node]), *((name, node) for name, nodes in unreached for node in nodes)])
 
 
+def clock_jump(targets: tuple[str, ...], jump_ns: int) -> FaultSpec:
+    return FaultSpec(CLOCK, targets, options=(("clock", "wall"), ("jump", jump_ns)))
+
+
 def _jump(direction: str, jump_ns: int) -> ClusterFault:
-    options = ("clock", "wall"), ("jump", jump_ns)
     return ClusterFault(
         f"clock-{direction}",
         CLOCK_JUMP,
         f"the wall clock of {{}} jumps {direction}",
-        lambda aim: [FaultSpec(CLOCK, (aim.node,), options=options)],
+        lambda aim: [clock_jump((aim.node,), jump_ns)],
         shifts_clock=True,
     )
 

@@ -97,6 +97,18 @@ def _ousted(do: str, key: Key) -> None:
         key.release(own, round.healed)
 
 
+def _taken_over(key: Key) -> None:
+    round = key.round
+    do = "lost" if key.subject.kept_alive else "renew"
+    own = key.set_up()
+    key.keep(do, own, until=round.recovered)
+    rival = key.compete("rival", key.rival)
+    key.keep(do, rival, until=round.recovered, suffix="-rival")
+    witness = key.turns("witness", key.witness, (round.over,), retry_s=key.recovery_s, until=(round.recovered,))
+    for grant in (own, rival):
+        key.release(grant, (witness,))
+
+
 def _fresh(key: Key) -> None:
     done: Sequence[str] = key.round.struck
     for number, lane in enumerate((key.holder, key.rival, key.witness) * FRESH_GRANTS, 1):
@@ -192,6 +204,11 @@ def _can_lose(call: str, subject: LockUnderTest) -> bool:
     return losable and asks_about_grants(subject) and subject.can(call)
 
 
+def _can_keep(subject: LockUnderTest) -> bool:
+    """Return whether a holder can keep its lock beyond a lease, and hears from its node meanwhile."""
+    return _can_lose("held" if subject.kept_alive else "renew", subject)
+
+
 def _can_queue(subject: LockUnderTest) -> bool:
     """Return whether a waiter needs a key of its own. If acquires can only block, the rival of a held lock is one."""
     return _can_refuse(subject) and subject.promises.permits == 1
@@ -228,7 +245,7 @@ CONTENDED = LockState("contended", "clients contend for a lock", _contended, sym
 RACED = LockState("raced", "clients ask for a free lock at the same moment", _raced, _can_refuse, symmetric=True)
 #: Only the long partition has it. Nodes that have given up on one another may stay apart after healing.
 HEALED = LockState("healed", "a lock is acquired after the fault", _healed, _can_refuse, symmetric=True)
-#: Only the power cut of all nodes has it, as its last key. A snapshot may have synced the earlier grants by chance.
+#: The last key when all nodes lose power, or a store crashes. A snapshot may have synced the earlier grants by chance.
 LATEST = LockState("latest", "a lock has just been granted", _latest, _can_refuse, True, _past_recovery_s)
 #: Only the case that keeps locks alive has it. A call may extend a lease, or take the place of a heartbeat.
 CHECKED = LockState("checked", "a holder keeps asking whether it holds a lock", partial(_kept, "lost"), _can_check)
@@ -249,6 +266,8 @@ OUSTED_RENEW = LockState(
     partial(_ousted, "renew"),
     partial(_can_lose, "renew"),
 )
+#: Only the loss of the store has it. Both holders keep asking about their grants until the target has returned.
+TAKEN_OVER = LockState("taken-over", "a holder keeps its lock through a replaced node", _taken_over, _can_keep)
 #: The kill of one node and the restart of all have it. The waiter must restore its watch or its place in the queue.
 QUEUED = LockState("queued", "a client waits until after the fault", _queued, _can_queue, lease_s=_past_recovery_s)
 #: Only the case without a fault has it. A follower may not yet know a grant that it has passed on.
@@ -271,6 +290,7 @@ STATES = (
     RACED,
     OUSTED_CHECK,
     OUSTED_RENEW,
+    TAKEN_OVER,
     QUEUED,
     FRESH,
     CONTENDED,
@@ -279,7 +299,7 @@ STATES = (
 LASTING = (HELD, RENEWED, CONTENDED)
 _BASIC = (HELD, GRANTED)
 #: The states that add one call to a plainer state, and so show its bugs too.
-EXTENDING = (OUSTED_CHECK, OUSTED_RENEW, QUEUED, FRESH)
+EXTENDING = (OUSTED_CHECK, OUSTED_RENEW, TAKEN_OVER, QUEUED, FRESH)
 _OF_SINGLE_CASES = (RACED, HEALED, LATEST, CHECKED, MISSED, *EXTENDING)
 _OUSTED = (OUSTED_CHECK, OUSTED_RENEW)
 #: By the name of a fault: the states in which it tests one call of the adapter.

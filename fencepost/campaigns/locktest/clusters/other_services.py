@@ -25,11 +25,16 @@ def faults(base: Scenario, *, thorough: bool) -> list[ClusterFault]:
     return [fault for tier in tiers if tier.takes_faults for fault in _of_tier(tier, thorough)]
 
 
+def name_of(tier: Tier) -> str:
+    """Return the part of a case's name that stands for a whole tier."""
+    return "-".join(dict.fromkeys((tier.services[0], tier.services[-1])))
+
+
 @cache  # a fault is compared by identity
 def _of_tier(tier: Tier, thorough: bool) -> tuple[ClusterFault, ...]:
     """Return a kill and a partition of the whole tier and, if it has several members, a kill of one or of each."""
     services = tier.services
-    name = "-".join(dict.fromkeys((services[0], services[-1])))
+    name = name_of(tier)
     who = ", ".join(services)
     verb = "are" if services[1:] else "is"
     kill = ClusterFault(
@@ -42,6 +47,7 @@ def _of_tier(tier: Tier, thorough: bool) -> tuple[ClusterFault, ...]:
         untargeted=True,
         # It may be a job that has finished, although nothing in the file says so.
         optional=tier.role is Role.OTHER,
+        store=services if tier.is_store else (),
     )
     long_s = COORDINATION_OUTAGE_S if tier.role is Role.COORDINATION else 0
     cut = replace(
@@ -61,4 +67,5 @@ def _of_tier(tier: Tier, thorough: bool) -> tuple[ClusterFault, ...]:
 def _of_member(kill: ClusterFault, member: str) -> ClusterFault:
     """Return a kill that lasts until the rest of the tier has served for a lease."""
     specs = [FaultSpec(KILL, (member,))]
-    return replace(kill, name=f"service-kill.{member}", title=f"{member} is killed", specs=lambda _: specs, for_s=0)
+    title = f"{member} is killed"
+    return replace(kill, name=f"service-kill.{member}", title=title, specs=lambda _: specs, for_s=0, store=())

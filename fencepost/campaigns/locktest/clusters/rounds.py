@@ -21,6 +21,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from copy import copy as shallow_copy
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -182,6 +183,8 @@ class Round:
     outlasts_lease = True
     #: Whether its specs follow one another, so that the fault is in effect with the first rather than the last.
     sequential = False
+    #: Whether it shows how long the other nodes usually take to replace its target.
+    measures_failover = True
 
     def __init__(self, script: ClusterScript, fault: ClusterFault, aim: Aim, previous: tuple[str, ...]) -> None:
         self.script = script
@@ -348,15 +351,18 @@ class Round:
         overdue_s = script.timing.failover_s + script.expiry_s
         spare.turns("overdue", inside, (self.settled,), at_s=overdue_s, until=(self.over,))
         if fault.aftermath_s:
-            last = spare.served_by("resumed", inside, (*healed, last))
-            # A balancer may leave the connections of earlier callers where they are.
-            lane, retry_s = (self.lane(0), script.recovery_s) if fault.restarts else (inside, 0)
-            last = spare.turns("aftermath", lane, (last,), at_s=fault.aftermath_s, retry_s=retry_s)
+            last = self._aftermath(spare, inside, spare.served_by("resumed", inside, (*healed, last)))
         if fault.target_answers:
             last = self._depend_on_target(spare, inside, (*healed, last))
             healed = self.healed
             inside = self._lane_at(self.aim.sides().dropped[0])
         spare.served_by("recovered", inside, (*healed, last))
+
+    def _aftermath(self, spare: Key, lane: Lane, resumed: str) -> str:
+        """Add the step `aftermath`, after which the locks are questioned. The target has served `lane` again."""
+        # A balancer may leave the connections of earlier callers where they are.
+        lane, retry_s = (self.lane(0), self.script.recovery_s) if self.fault.restarts else (lane, 0)
+        return spare.turns("aftermath", lane, (resumed,), at_s=self.fault.aftermath_s, retry_s=retry_s)
 
     def _depend_on_target(self, spare: Key, lane: Lane, after: tuple[str, ...]) -> str:
         """Add the steps in which only the target has the latest write, and return the last. `lane` is on the target."""
@@ -464,6 +470,13 @@ class Key:
             return
         self._prefix = f"{placement.state.name}{'' if placement.inside else '-outside'}{copy if copy > 1 else ''}-"
         self.holder, self.rival, self.witness = map(round.lane, (0, 1, 2) if placement.inside else (1, 0, 2))
+
+    def with_same_callers(self) -> Key:
+        """Return a further key in the same state, which needs no lanes of its own."""
+        other = shallow_copy(self)
+        other.name = self.round.script.new_key(self.placement)
+        other._prefix = f"{self._prefix}{other.name}-"
+        return other
 
     def id(self, name: str) -> str:
         return f"{self._prefix}{name}{self.round.suffix}"
@@ -575,9 +588,9 @@ class Key:
         lease = self._terms()[:1] if do == "renew" else ()
         return self._add(name, self._grants[grant], do, after, grant=grant, value=lease, **options)
 
-    def keep(self, do: str, grant: str, until: str = "") -> str:
+    def keep(self, do: str, grant: str, until: str = "", suffix: str = "") -> str:
         """Add a step that renews or checks a grant until the lock is lost, or a signal: by default, the fault's end."""
-        return self.use(do, do, grant, (), retry_s=self._past_fault_s, until=(until or self.round.over,))
+        return self.use(do + suffix, do, grant, (), retry_s=self._past_fault_s, until=(until or self.round.over,))
 
     def question(self, grant: str, after: Sequence[str], suffix: str = "") -> None:
         """Add steps in which the holder checks its grant with `held` and `renew`, if the adapter has them."""

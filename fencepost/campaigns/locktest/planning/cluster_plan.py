@@ -5,6 +5,7 @@
   node that it has gone longest without losing. The result names the faults that seem to have missed the leader.
 - On a user's own service, the `REQUIRED` faults come first. No other fault takes a leader away while the first failover
   is being measured, since its leases would be a guess.
+- The crashes of a store come right after that failover, since no verdict can do without them.
 - If the time limit leaves cases out, those of equal value go in the order of their elections per second.
 - If a further cluster does not start, the test goes on with fewer.
 - Before the first case that swaps one majority for another, `quorum_probe` measures whether the service can serve then.
@@ -30,7 +31,7 @@ from cluster.plurals import counted
 from fencepost.campaigns.locktest.cases.case_scenario import Case
 from fencepost.campaigns.locktest.cases.combined_cases import MIXED_LEASES
 from fencepost.campaigns.locktest.cases.requirements import Evidence
-from fencepost.campaigns.locktest.clusters import disk_follow_ups, failovers, faults, quorum_probe
+from fencepost.campaigns.locktest.clusters import disk_follow_ups, failovers, faults, other_services, quorum_probe
 from fencepost.campaigns.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles
 from fencepost.campaigns.locktest.clusters.confirmations import confirmations, replay
 from fencepost.campaigns.locktest.clusters.faults import ClusterFault
@@ -105,8 +106,18 @@ class ClusterPlan:
         self._probing = False
         self._add(filter(plan.selects, plan.planned()))
         self._skip_swaps()
-        if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
+        if any(map(plan.selects, plan.on_disks())):
+            self._skip_missing_disks()
+
+    def _skip_missing_disks(self) -> None:
+        plan = self._plan
+        if plan.no_disks is not None:
             self._skip_disks(plan.no_disks)
+        if () in plan.without_volume:
+            self._state.omissions.note("the nodes have no volumes, so only their store gets disk faults")
+        for store in dict.fromkeys(planned.fault.store for planned in self._pending() if planned.fault.on_disk):
+            if store in plan.without_volume:
+                self._skip_disks(plan.without_volume[store], store)
 
     def _add(self, added: Iterable[Planned]) -> None:
         for planned in added:
@@ -125,13 +136,14 @@ class ClusterPlan:
             if only(planned.fault):
                 del self._cases[name]
                 if name not in self._latest:
-                    self._state.skip(case, reason, blocks=blocks)
+                    self._state.skip(replace(case, essential=case.essential and blocks), reason, blocks=blocks)
 
-    def _skip_disks(self, reason: str) -> None:
+    def _skip_disks(self, reason: str, store: tuple[str, ...] | None = None) -> None:
+        """Skip the disk faults that have this `store`; by default all."""
         if all(reason != known for known, _ in self._state.omissions.impossible.values()):
             self._disks.untested(reason)
-        self._state.agenda.reserved = 0
-        self._skip("they need faulty disks", lambda fault: fault.on_disk, blocks=False)
+        self._skip("they need faulty disks", lambda fault: fault.on_disk and store in (None, fault.store), blocks=False)
+        self._state.agenda.reserved = self._disks.most(self._pending())
 
     def _is_swap(self, fault: ClusterFault) -> bool:
         return quorum_probe.is_swap(fault, self._plan.aim(None, {}))
@@ -159,7 +171,7 @@ class ClusterPlan:
         measures = fault is faults.KILLED and planned.target == (roles or self._plan.nodes)[0]
         if planned.name in self._latest:
             outdated = self._is_outdated(planned)
-        elif measures or fault is faults.NONE or planned.name in self._plan.subject.spec.first:
+        elif measures or fault is faults.NONE or fault.essential or planned.name in self._plan.subject.spec.first:
             value = Value.URGENT
         value = Value.URGENT if measures and outdated else value
         # The cuts before single disk calls are variations of the fault that recorded those.
@@ -201,6 +213,8 @@ class ClusterPlan:
 
     def _is_required(self, planned: Planned) -> bool:
         plan = self._plan
+        if planned.fault.essential or (planned.fault.store and planned.fault.row == other_services.CUT_OFF):
+            return True
         if not plan.base.is_deployed or planned.fault not in REQUIRED:
             return False
         if planned.fault.deposes and not plan.roles:  # any node may lead, so each has its turn until the fault has hit
@@ -216,7 +230,7 @@ class ClusterPlan:
         if not waiting or running >= limit:
             return None
         hurried = sum(one.seconds for one in waiting) > self._state.agenda.spare_s * (running + 1)
-        best = (one for one in waiting if one.precedence == waiting[0].precedence)
+        best = (one for one in waiting if (one.precedence, one.decides) == (waiting[0].precedence, waiting[0].decides))
         job = min(best, key=lambda one: self._cost(one, hurried=hurried))
         cluster = None if job.confirms else pool.find(self._cases[job.name][0].fault)
         if cluster is not None:
@@ -332,7 +346,9 @@ class ClusterPlan:
                 await pool.discard(cluster)
         self._disks.saw(planned, run)
         if planned.fault.untargeted and not run.causes and (reason := disk_follow_ups.off_disk(run.attempt)):
-            self._skip_disks(reason)
+            store = planned.fault.store
+            is_unused_store = store and reason == disk_follow_ups.UNUSED
+            self._skip_disks(f"{', '.join(store)} wrote nothing to a volume" if is_unused_store else reason, store)
         self._add(self._disks.cases(self._pending()))
         earlier = cluster.rounds[:-1] if run.earlier else []
         if run.causes and (earlier or not planned.fault.untargeted):

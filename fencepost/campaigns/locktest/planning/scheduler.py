@@ -25,7 +25,7 @@ from checker.promises import OF_SEVERAL, missing
 from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.campaigns.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.campaigns.locktest.cases import basic_check_cases
-from fencepost.campaigns.locktest.clusters.cases import Plan, cluster_of
+from fencepost.campaigns.locktest.clusters.cases import Plan, with_store_or_peers
 from fencepost.campaigns.locktest.judging import confirmation
 from fencepost.campaigns.locktest.judging.attempt import Attempt
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest, needs_namespaces
@@ -64,7 +64,7 @@ class Scheduler:
         self._load = executor.load
         self._agenda = state.agenda
         self._requests = RequestPlan(subject, executor, state)
-        base = None if subject.spec.explore else cluster_of(subject)  # a cluster has a search of its own
+        base = None if subject.spec.explore else with_store_or_peers(subject)  # a cluster has a search of its own
         plan = None if base is None else Plan(subject, base)
         if subject.spec.explore is None:
             machine_gaps.record(subject, plan, state.omissions)
