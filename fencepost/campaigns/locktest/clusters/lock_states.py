@@ -8,7 +8,7 @@ from functools import partial
 from checker.bounds import CALL_S, LATE_S
 from fencepost.campaigns.locktest.cases.node_cases import FRESH_GRANTS, asks_about_grants
 from fencepost.campaigns.locktest.clusters import faults
-from fencepost.campaigns.locktest.clusters.rounds import ClusterScript, Key, LockState, Placement
+from fencepost.campaigns.locktest.clusters.rounds import MARGIN_S, ClusterScript, Key, LockState, Placement
 from fencepost.campaigns.locktest.lock_under_test import LockUnderTest
 from nemesis.step_signals import STARTED
 
@@ -172,6 +172,14 @@ def _latest(key: Key) -> None:
     key.release(own, (key.ask(ASK_AFTER, key.rival, key.round.healed),))
 
 
+def _lengthened(key: Key) -> None:
+    round = key.round
+    own = key.set_up_by_renewal()
+    # A node that restores the lock with its first lease may begin that again.
+    first_lease_s = round.script.expiry_s + MARGIN_S
+    key.release(own, (key.ask(ASK_AFTER, key.rival, (round.recovered,), at_s=first_lease_s),))
+
+
 def _missed(key: Key) -> None:
     round = key.round
     lane = round.lane_after_failover(key.holder)
@@ -270,6 +278,14 @@ OUSTED_RENEW = LockState(
 TAKEN_OVER = LockState("taken-over", "a holder keeps its lock through a replaced node", _taken_over, _can_keep)
 #: The kill of one node and the restart of all have it. The waiter must restore its watch or its place in the queue.
 QUEUED = LockState("queued", "a client waits until after the fault", _queued, _can_queue, lease_s=_past_recovery_s)
+#: Only the restart of all nodes has it. Many services keep renewals in memory, but must store one for a longer lease.
+LENGTHENED = LockState(
+    "lengthened",
+    "a lock was renewed for a longer lease",
+    _lengthened,
+    lambda lock: _expires(lock) and lock.adapter.renews_for_any_lease,
+    lease_s=_past_recovery_s,
+)
 #: Only the case without a fault has it. A follower may not yet know a grant that it has passed on.
 FRESH = LockState("fresh", "a new holder checks and renews its lock", _fresh, asks_about_grants, symmetric=True)
 
@@ -291,6 +307,7 @@ STATES = (
     OUSTED_CHECK,
     OUSTED_RENEW,
     TAKEN_OVER,
+    LENGTHENED,
     QUEUED,
     FRESH,
     CONTENDED,
@@ -299,7 +316,7 @@ STATES = (
 LASTING = (HELD, RENEWED, CONTENDED)
 _BASIC = (HELD, GRANTED)
 #: The states that add one call to a plainer state, and so show its bugs too.
-EXTENDING = (OUSTED_CHECK, OUSTED_RENEW, TAKEN_OVER, QUEUED, FRESH)
+EXTENDING = (OUSTED_CHECK, OUSTED_RENEW, TAKEN_OVER, LENGTHENED, QUEUED, FRESH)
 _OF_SINGLE_CASES = (RACED, HEALED, LATEST, CHECKED, MISSED, *EXTENDING)
 _OUSTED = (OUSTED_CHECK, OUSTED_RENEW)
 #: By the name of a fault: the states in which it tests one call of the adapter.
@@ -309,7 +326,7 @@ _OF_CALLS = {
     faults.SPLIT.name: _OUSTED,
     faults.STOPPED.name: _OUSTED,
     faults.KILLED.name: (QUEUED,),
-    faults.RESTART_ALL.name: (QUEUED,),
+    faults.RESTART_ALL.name: (QUEUED, LENGTHENED),
 }
 
 

@@ -540,6 +540,14 @@ class Key:
         self._has_short_lease = False
         return waiter
 
+    def set_up_by_renewal(self) -> str:
+        """Add an acquire with the test's short lease, which a renewal extends to that of the state."""
+        self._has_short_lease = True
+        own = self.set_up()
+        self._has_short_lease = False
+        self.round.prepared.append(self.use("extend", "renew", own, ()))
+        return own
+
     def turns(
         self, name: str, lane: Lane, after: Sequence[str], count: int = 1, *, hold_s: float = 0, **options: Any
     ) -> str:
@@ -568,9 +576,9 @@ class Key:
         round = self.round
         return self.acquire(name, lane, round.struck, at_s=at_s, retry_s=round.script.fault_s, until=(round.over,))
 
-    def ask(self, name: str, lane: Lane, after: Sequence[str]) -> str:
+    def ask(self, name: str, lane: Lane, after: Sequence[str], at_s: float = 0) -> str:
         """Add a step that tries to acquire the lock until it gets an answer, and releases it if it was granted."""
-        return self.turns(name, lane, after, retry_s=self.round.script.majority_s, until=(ANSWER,))
+        return self.turns(name, lane, after, at_s=at_s, retry_s=self.round.script.majority_s, until=(ANSWER,))
 
     def ask_in_fault(self, name: str, lane: Lane) -> str:
         """Add such a step that starts once only the other nodes can answer, and gives up when the fault ends."""

@@ -91,13 +91,16 @@ UNSYNCED_JOURNAL = (
 )
 def test_a_whole_test_fails_only_for_the_known_weaknesses(name, faults, result_of):
     told_so = {("answers", "clock-forward")}  # a holder learns that the jump has ended its lease
-    assert faults_of(result_of(name)) - told_so == {("mutual-exclusion", fault) for fault in faults}
+    # A lock that was released during the jump is refused once the clock is back.
+    stuck = {("available", "clock-forward")} if name == "patroni-sync" else set()
+    assert faults_of(result_of(name)) - told_so == {("mutual-exclusion", fault) for fault in faults} | stuck
 
 
 @pytest.mark.slow
 def test_accepted_leases_on_the_wall_clock_cover_their_wrong_answers(tmp_path):
     earlier = Tolerance(accepted={name: Accepted(name, "reported") for name in ("fb138abf", "fac945b3")})
-    (failure,) = replayed("patroni-sync", tmp_path, earlier, only=("cluster.clock",)).failures
+    failures = replayed("patroni-sync", tmp_path, earlier, only=("cluster.clock",)).failures
+    (failure,) = (one for one in failures if one.claim != "available")
     assert {part.claim for part in failure.parts} == {"mutual-exclusion", "answers"}
     assert all(part.tolerated for part in failure.parts)
 

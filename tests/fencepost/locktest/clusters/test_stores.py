@@ -5,7 +5,8 @@ from unittest import mock
 import pytest
 
 from cluster.places.docker.compose import node_disks
-from fencepost.campaigns.locktest.clusters.cases import Plan, with_store_or_peers
+from fencepost.campaigns.locktest.clusters import faults
+from fencepost.campaigns.locktest.clusters.cases import Plan, Planned, with_store_or_peers
 from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.campaigns.locktest.planning.time_limit import TimeLeft
 from fencepost.gates.audit import additions
@@ -30,9 +31,9 @@ def with_data(monkeypatch):
     return found
 
 
-def scenario(nodes=ROLES, **promises):
+def scenario(nodes=ROLES, renew="lock", **promises):
     compose = {"file": "compose.yaml", "port": 8000, "services": list(nodes)}
-    place = f"compose = {compose}; renew = lambda self, lock: True"
+    place = f"compose = {compose}\n    def renew(self, {renew}): ..."
     return for_test(adapter(place, promises), LockTestSpec())
 
 
@@ -98,6 +99,15 @@ def test_an_audit_has_a_case_for_each_promise_about_the_store(nodes, count):
     planned = names(test)
     assert sum(any(promise_cases.covers([promise], name) for name in planned) for promise in promised) == count
     assert all(map(LockTestSpec(promises=(promised[-1],)).selects, (CRASH, POWER)))
+
+
+def test_a_renewal_asks_for_another_lease_only_if_the_adapter_can():
+    def leases_ms(test):
+        steps = plan_of(test).shared(Planned(faults.RESTART_ALL, None), {}).script.steps
+        return [dict(step.value)["lease_ms"] for step in steps if step.id in ("lengthened-own", "lengthened-extend")]
+
+    first, renewed = leases_ms(scenario(renew="lock, lease_s"))
+    assert (renewed > 5 * first, leases_ms(scenario())) == (True, [])
 
 
 @pytest.mark.slow
