@@ -15,7 +15,8 @@ abandoned are demanded too, for twice the time in which they must expire. So are
 its clients may block only until they exit: those that were last refused although no client held them, and those whose
 renewals should have stopped with a release that raised.
 
-A key that a story still holds under a long lease is tried once, which shows a lost grant. A fresh key takes its turns.
+A key that a story still holds under a long lease needs one answer, which shows a lost grant. A fresh key takes its
+turns.
 
 After faults, a `ServiceCheck` tries every call that the lock offers: on all clients of `steady`, and otherwise on one
 client of each node of a cluster, and on those whose last renewal or question got no answer.
@@ -38,7 +39,7 @@ from checker.claims.waits import NO_RECOVERY, has_worked
 from checker.error_reasons import Reason
 from checker.faults.traits import traits
 from checker.history import NEMESIS, Event
-from checker.operations import Operation, operation_of, refused
+from checker.operations import Operation, is_answered, operation_of, refused
 from checker.promises import EVERYTHING
 from checker.witness_calls import WITNESS
 from cluster.libraries.clients import LibraryClients
@@ -283,11 +284,23 @@ class FinalPhase:
         return served and await self._repeat_if_slow(clients, sample, threads, 0)
 
     async def _challenge_holders(self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int]) -> set[str]:
-        """Try once to acquire each key that a story holds under a long lease, and return those keys."""
+        """Try to acquire each key that a story holds under a long lease, and return those keys.
+
+        A library's attempt is repeated until it is answered: its connection may be stale, or the nodes' store may
+        still be recovering.
+        """
         held = [] if self._leases is None else list(filter(self._leases.is_held, keys))
-        if takers := _assign_keys(held, threads, 0):
-            steps = [(thread, self._acquire(key, 0, released=True)) for key, thread in takers.items()]
+        time = asyncio.get_running_loop().time
+        deadline, pending = time() + self._failing_s, _assign_keys(held, threads, 0)
+        while pending:
+            before = dict(self._last_acquire)
+            steps = [(thread, self._acquire(key, 0, released=True)) for key, thread in pending.items()]
             await clients.run(per_thread_steps(steps))
+            is_stopped = before == self._last_acquire
+            pending = {key: thread for key, thread in pending.items() if not is_answered(self._last_acquire[key])}
+            if not pending or is_stopped or self._processes is None or time() > deadline:
+                break
+            await asyncio.sleep(LONG_PAUSE_S)
         return set(held)
 
     def _keys(self) -> list[str]:

@@ -38,6 +38,6 @@ def discard_in_store(store: Path) -> None:
 
 def discard(run: Path) -> None:
     """Delete the data of the nodes of the run directory `run`, which must have stopped. Their logs stay."""
-    for data in run.glob("nodes/*/data"):
+    for data in (*run.glob("nodes/*/data"), *run.glob("services/*/data")):
         if not os.path.ismount(data):  # a faulty disk that is still mounted is left to `fencepost heal`
             shutil.rmtree(data, ignore_errors=True)
