@@ -6,7 +6,8 @@
 4. One bug has many routes. So a violation that the known bug's first build shows too is taken for one of them: no
    later change has caused it. If it is another bug, the known one's fix parts them.
 5. Without two stories to compare, the same move is the same bug, unless the known story has stopped failing or
-   the diagnosis is new. A move such as a crash of all nodes exposes many bugs.
+   the diagnosis is new. A move such as a crash of all nodes exposes many bugs. So without a story, a new diagnosis
+   on changed code is another bug even if its move breaks the first build too.
 6. A more severe violation needs the same story, or both the same move and the first build.
 
 The fault of a test's case stands for a move.
@@ -50,6 +51,9 @@ def between(known: TrackedBug, seen: Bug, *, on_first_build: bool, replay_missed
         return Tie.STORY
     if old.classes and new.classes and set(old.classes).isdisjoint(new.classes):
         return Tie.NONE
+    is_new_diagnosis = are_diagnosed(known.marks, seen.marks) and not share_a_diagnosis(known.marks, seen.marks)
+    if is_new_diagnosis and not (new.story or on_first_build):
+        return Tie.NONE
     is_as_old = on_first_build or known.id in new.fails_beside
     has_same_move = _has_move(known, seen)
     if is_as_old and has_same_move:
@@ -60,7 +64,7 @@ def between(known: TrackedBug, seen: Bug, *, on_first_build: bool, replay_missed
         return Tie.BUILD
     if old.story and (new.story or replay_missed):
         return Tie.NONE
-    if are_diagnosed(known.marks, seen.marks) and not share_a_diagnosis(known.marks, seen.marks):
+    if is_new_diagnosis:
         return Tie.NONE
     return Tie.MOVE if has_same_move else Tie.NONE
 

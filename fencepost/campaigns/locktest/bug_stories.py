@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 import checker
 from checker.grouping import grouped
+from checker.severity import gravity
 from fencepost.basics import vocabulary
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.attempt import headline
@@ -134,7 +135,10 @@ class BugStories:
         wanted = []
         for bug in () if self._needs_none else result.failures:
             new = [part for part in bug.parts if not part.tolerated and part.id not in known]
-            for failure, *others in grouped(new, self._route).values():
+            for parts in grouped(new, self._route).values():
+                # The checks that notice one move share its ID, and the gravest becomes its example.
+                failure = max((part for part in parts if part.id == parts[0].id), key=lambda one: gravity(one.violated))
+                others = [part for part in parts if part is not failure]
                 if failure.folder not in runs or mistakes.blames_client(failure.mistake):
                     continue
                 if stored.applies_to(runs[failure.folder].scenario):

@@ -16,20 +16,30 @@ from pathlib import Path
 
 import yaml
 
+import checker
+from checker.severity import is_safety
+from checker.timeline import NANOSECONDS
+from checker.verdict import Verdict
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.replays.reduction.trials import Attempt
 from fencepost.campaigns.replays.trial import Shown
 from fencepost.findings.sightings import have_same_code
 from fencepost.results.bugs.needs import Needs
+from fencepost.results.diagnosis.first_violations import shown_s
 from fencepost.results.evidence import SAMPLE
+from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.interrupts import SIGNALS, terminable
 from fencepost.runs.provenance import containers
 from fencepost.runs.store import layout
 from fencepost.scenario import Scenario, container_replay
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.scenario.reproduces import Reproduces
+from nemesis.kinds import REPEATED
+from nemesis.walk.move_names import MOVE
 
+#: A race without a story often needs several runs, and only one that fails is evidence.
+MOVES_RUNS_MAX = 10
 _RESULTS = {Shown.SAME_BUG: "it fails there too", Shown.NOTHING: "it passes there, so this is another bug"}
 
 
@@ -80,7 +90,7 @@ class Comparison:
         with tempfile.TemporaryDirectory(prefix=".trials-", dir=self.scratch, ignore_cleanup_errors=True) as store:
             earlier = _on_build_of(example, self.replay, Path(store, "project").absolute())
             run_s = 0.0
-            for seed in range(earlier.seed, earlier.seed + SAMPLE):
+            for seed in range(earlier.seed, earlier.seed + (SAMPLE if self.bug.seen else MOVES_RUNS_MAX)):
                 if time.monotonic() + run_s >= self.until:
                     break
                 with terminable(SIGNALS), layout.keeping_latest():
@@ -94,11 +104,24 @@ class Comparison:
                 if not have_same_code(example, trial.outcome.folder):
                     self.say("the earlier build could not be restored exactly")
                     break
-                if trial.shown is Shown.SAME_BUG:
+                if trial.shown is Shown.SAME_BUG and _is_in_own_move(self.replay, trial.outcome):
                     return Shown.SAME_BUG
                 if trial.shown is Shown.NOTHING and self.bug.seen:  # one that has never failed may be unable to
                     shown = Shown.NOTHING
         return shown
+
+
+def _is_in_own_move(replay: Scenario, run: Outcome) -> bool:
+    """Return whether a replay was unsafe during the move that it is about. A known bug may break those before it."""
+    moves = [move for fault in replay.nemesis for move in fault.listed(REPEATED)]
+    if not moves:
+        return True
+    assert run.results is not None
+    claims = (run.results.claims[claim] for claim in run.results.violated if is_safety(claim))
+    times_s = [shown_s(found) for claim in claims for found in claim.findings if found.verdict is Verdict.INVALID]
+    begun = [event for event in checker.read(run.folder.history).events if event.f == MOVE]
+    latest = (next((one for one in reversed(begun) if one.time / NANOSECONDS <= at_s), None) for at_s in times_s)
+    return any(event and event.value == {MOVE: moves[-1]} for event in latest)
 
 
 def _on_build_of(example: RunFolder, replay: Scenario, folder: Path) -> Scenario:

@@ -337,3 +337,14 @@ def test_a_released_bug_s_story_gives_it_a_narrower_id(search, tmp_path):
 def test_a_move_alone_does_not_explain_a_new_diagnosis_on_changed_code(build, expected, search, tmp_path):
     new(tmp_path, search("a"))
     assert outcome(tmp_path, search("a", diagnosis="early expiry", build=build)) == expected
+
+
+@pytest.mark.parametrize(("diagnosis", "expected"), [("lost grant", (0, 1)), ("early expiry", (1, 2))])
+def test_a_move_that_breaks_the_first_build_too_explains_no_new_diagnosis(diagnosis, expected, search, tmp_path):
+    a = new(tmp_path, search("a"))
+    assert outcome(tmp_path, search("b", diagnosis=diagnosis, build="2", fails_beside=(a,))) == expected
+
+
+def test_a_story_with_a_new_diagnosis_is_not_known_by_its_move(search, tmp_path):
+    new(tmp_path, search("a"))
+    assert outcome(tmp_path, search("a", "pause", "2", diagnosis="early expiry")) == (1, 2)

@@ -110,3 +110,11 @@ def test_a_log_gets_no_progress_lines_while_a_reduction_prints_its_trials(monkey
     with status.narrated("trying short stories"):
         assert lines(status) == 0
     assert lines(status) > 0
+
+
+@pytest.mark.parametrize(("other_id", "shrunk"), [("a", CLAIM), ("b", "answers")])
+def test_the_gravest_check_of_one_id_is_shrunk(other_id, shrunk, tmp_path):
+    test = FailedTest(tmp_path)
+    first, second = test.result.failures
+    test.result = Result([replace(first, claim="answers", also=(replace(second, id=other_id),))])
+    assert [failure.claim for failure, _ in test.wanted()] == [shrunk]

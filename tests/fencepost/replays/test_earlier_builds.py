@@ -20,8 +20,11 @@ from fencepost.results.bugs.failure import Trigger
 from fencepost.results.bugs.needs import Needs
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.scenario.reproduces import Reproduces
+from nemesis.spec import FaultSpec
+from tests.fencepost.locktest import failed_campaign
 from tests.fencepost.locktest.failed_campaign import FailedTest
 from tests.fencepost.replays.outlines import scenario
+from tests.fencepost.suites.made_up_runs import Story
 
 FAILS, PASSES, OTHER = Shown.SAME_BUG, Shown.NOTHING, Shown.OTHER_BUG
 
@@ -113,3 +116,16 @@ def test_beside_a_known_bug_the_first_failure_leaves_time_for_the_next(is_beside
 )
 def test_each_violation_that_needs_evidence_gets_time(spare_s, untied, kept_s):
     assert bug_stories.kept_s(spare_s, untied) == kept_s
+
+
+@pytest.mark.parametrize(("at_s", "fails"), [(1, False), (11, False), (21, True), (31, False)])
+def test_repeated_moves_are_evidence_only_if_the_last_one_fails(at_s, fails, tmp_path):
+    history, moves = Story().overlap(at_s), ("kill-all", "pause-leader")
+    for number, move in enumerate((*moves, moves[0]), 1):
+        history.nemesis(10_000 * number, "move", move=move)
+    run = failed_campaign.outcome(tmp_path, history, "moves")
+    walk = FaultSpec("random", options=(("moves", moves),))
+    replay = dataclasses.replace(run.scenario, nemesis=(walk,), deployment=Deployment())
+    comparison = earlier_builds.Comparison(replay, Reproduces(), tmp_path, math.inf, print)
+    with mock.patch.object(Attempt, "run", side_effect=[Ran(Trial(run, FAILS), 1), "no network"]):
+        assert bool(comparison.added_to(Needs(), {"a": build(run.folder.path)}).fails_beside) is fails
