@@ -20,10 +20,11 @@ def phrases(chances: Chances) -> Iterator[str]:
     untested = [promise for promise, count in of_promises(chances).items() if not count]
     if rules := [promise.topic for promise in untested if promise.row is None]:
         yield ", ".join(rules)
-    # A row with chances, whose promise has none, had only faults of other services than the nodes.
-    in_vain = [row for row, counts in injected.items() if not counts[ONE_HOLDER].chances]
-    if absent := [promise.topic for promise in untested if promise.row and promise.row.value not in in_vain]:
+    if absent := [promise.topic for promise in untested if promise.row and promise.row.value not in injected]:
         yield f"faults that did not occur: {', '.join(absent)}"
+    survived = [row for row, counts in injected.items() if counts[ONE_HOLDER].chances]
+    if elsewhere := [promise.topic for promise in untested if promise.topic in survived]:
+        yield f"faults that were tried only on services other than the nodes: {', '.join(elsewhere)}"
     faults: dict[str, list[str]] = {}
     for row, counts in injected.items():
         for guarantee, count in counts.guarantees.items():

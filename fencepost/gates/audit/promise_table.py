@@ -132,6 +132,8 @@ class LockPromises:
         faults = self.across(promise)
         if timeout_s := faults[ONE_HOLDER].timeout_s:
             return f"needs a session or lease of {timeout_s} s"
+        if faults[ONE_HOLDER].chances and not of_promises(self.chances)[promise]:
+            return "it was tried only on other services"
         return "no rival asked for a held lock" if faults.times else "no run had this fault"
 
 
