@@ -23,10 +23,13 @@ from nemesis.walk.load import Calls
 RETRY_S, RETRY_S_MAX = 0.15, 1.0
 
 
-async def until_true(attempt: Callable[[], Awaitable[object]]) -> None:
-    """Repeat a call until it has worked. The caller limits the time."""
+async def until_true(attempt: Callable[..., Awaitable[object]], *arguments: object) -> None:
+    """Repeat a call until it has worked, since the first after a restart meets a closed connection.
+
+    The caller limits the time.
+    """
     pause_s = RETRY_S
-    while not await attempt():
+    while not await attempt(*arguments):
         await asyncio.sleep(pause_s)
         pause_s = min(RETRY_S_MAX, 1.3 * pause_s)
 
@@ -104,8 +107,10 @@ class Keys:
         answer = await self._use(grant, "renew", leases)
         return answer is not None and (answer.type == "ok" or not has_worked(answer))
 
-    async def check(self, grant: Event) -> None:
-        await self._use(grant, LOST)
+    async def check(self, grant: Event) -> bool:
+        """Let a holder ask whether it still has its lock, and return whether that is settled."""
+        answer = await self._use(grant, LOST)
+        return answer is None or has_worked(answer)
 
     async def challenge(self, node: str, key: str) -> bool:
         """Let a rival ask for a key that may be held, and return whether the node answered."""

@@ -20,6 +20,7 @@ from nemesis.injector import Fault
 from nemesis.walk.injections import Injections
 from nemesis.walk.keys import RETRY_S, Keys, until_true
 from nemesis.walk.load import Calls
+from nemesis.walk.moves import SLIGHT
 from nemesis.walk.service_waits import Terrain
 from nemesis.walk.service_watch import ServiceWatch
 
@@ -27,6 +28,8 @@ from nemesis.walk.service_watch import ServiceWatch
 KEYS_PER_NODE = 4
 #: More than a page or a batch usually has, even if they are spread over some shards.
 MANY_KEYS = 450
+#: How many of the latest holders check their locks.
+CHECKS_MAX = 60
 #: How long the calls of a step may take if a fault may block them, and how long hundreds of calls may take.
 BRIEF_S, BULK_S = 4.0, 15.0
 #: Longer than the usual failure detectors, and shorter than a search's long lease. Some services never take over.
@@ -106,15 +109,15 @@ class Scene:
         """Return the grants of so many fresh keys at each node. Only one, if each lock may take a connection."""
         before = set(self.keys.held)
         count = each if self.stage.terrain.has_fixed_leases else 1
-        await self.finish((self.keys.take(node) for _ in range(count) for node in nodes), within_s)
+        await self.finish((until_true(self.keys.take, node) for _ in range(count) for node in nodes), within_s)
         return [grant for grant in self.held() if grant.key not in before]
 
     async def await_answers(self, grants: Sequence[Event], node: Callable[[], str], within_s: float) -> bool:
         """Return whether rivals get an answer for each of these keys in time, or for a fresh one if they would wait."""
         if not (self.keys.can_refuse and grants):
             return await self.finish([until_true(lambda: self.keys.take(node()))], within_s)
-        challenges = (partial(self.keys.challenge, node(), str(grant.key)) for grant in grants)
-        return await self.finish(map(until_true, challenges), within_s)
+        challenges = (until_true(self.keys.challenge, node(), grant.key) for grant in grants)
+        return await self.finish(challenges, within_s)
 
 
 Step = Callable[[Scene], Awaitable[object]]
@@ -168,7 +171,13 @@ async def hold_spares(scene: Scene) -> None:
     scene.spare += await scene.take(scene.present, 3 * KEYS_PER_NODE)
 
 
+async def _speed_up(scene: Scene) -> None:
+    """End the walk's slight delays for this move. Hundreds of writes would take several times as long."""
+    await scene.stage.faults.end_lasting(*SLIGHT)
+
+
 async def hold_many(scene: Scene) -> None:
+    await _speed_up(scene)
     await scene.take(scene.present, MANY_KEYS // len(scene.present), BULK_S)
 
 
@@ -177,13 +186,17 @@ def count_to(multiple: int) -> Step:
 
     async def count(scene: Scene) -> None:
         key = scene.stage.calls.new_key()
-        for _ in range(multiple):
+        for _ in range(2 * multiple):
             if (grant := await scene.keys.take(scene.seat, key)) is None or not await scene.keys.release(grant):
-                return
-            if (grant.value or {}).get("token", 0) % multiple == 0:
+                key = scene.stage.calls.new_key()
+            elif (grant.value or {}).get("token", 0) % multiple == 0:
                 return
 
-    return lambda scene: scene.finish([count(scene)], 2 * BULK_S)
+    async def step(scene: Scene) -> None:
+        await _speed_up(scene)
+        await scene.finish([count(scene)], 2 * BULK_S)
+
+    return step
 
 
 # Calls that go on in the background
@@ -242,7 +255,7 @@ async def pass_on(scene: Scene) -> None:
 
     async def change(number: int, grant: Event) -> None:
         keys, key = scene.keys, str(grant.key)
-        await until_true(partial(keys.release, grant))
+        await until_true(keys.release, grant)
         successor = await keys.take(scene.any_node(), key) if number % 3 else None
         if successor is not None and number % 6 == 1:  # the key's next token must exceed this one
             await keys.release(successor)
@@ -354,10 +367,11 @@ async def ask(scene: Scene, every: int = 1) -> None:
         return
     if keys.can_refuse:
         others = (grant for grant in scene.held() if grant not in scene.watched)
-        await scene.finish((keys.challenge(node(), str(grant.key)) for grant in others), BULK_S)
+        await scene.finish((until_true(keys.challenge, node(), grant.key) for grant in others), BULK_S)
     # A rival is refused whoever holds the lock, so only the holder can show that the node knows the right one.
-    holders = [grant for grant in scene.held() if grant.node in scene.present][-MANY_KEYS // 8 :]
-    await scene.finish([*map(keys.check, holders), *(keys.demand(node(), key) for key in keys.free[::every])], BULK_S)
+    holders = [grant for grant in scene.held() if grant.node in scene.present][-CHECKS_MAX:]
+    await scene.finish(until_true(keys.check, grant) for grant in holders)
+    await scene.finish((keys.demand(node(), key) for key in keys.free[::every]), BULK_S)
 
 
 #: A grant repairs a free key, so half of them are left for a later question.
