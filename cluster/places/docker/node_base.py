@@ -8,6 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from docker.models.containers import Container
 
@@ -44,6 +45,7 @@ class ContainerNode:
         #: The wall clock of the current process, once it has been opened, and that process.
         self._wall: tuple[asyncio.Task[TreeClock | HelperClock], int] | None = None
         self._is_shifted = False
+        self._suspended_policy: dict[str, Any] | None = None
         self._pid: int | None = None
         self._doomed = False  # signalled to exit, but possibly still alive
         #: How many changes were requested, in all and before the engine last reported the container as running.
@@ -108,6 +110,22 @@ class ContainerNode:
                 await by()
             await self._change("stopped", lambda container: container.stop(timeout=budget_s))
             await self.drain_log()
+
+    async def suspend_restart_policy(self) -> None:
+        """Keep the engine from restarting the container, until `restore_restart_policy`."""
+        policy = (await self._containers.inspect(self.container, "HostConfig")).get("RestartPolicy") or {}
+        if policy.get("Name") not in (None, "", "no"):
+            await self._set_restart_policy({"Name": "no"})
+            self._suspended_policy = policy
+
+    async def restore_restart_policy(self) -> None:
+        if self._suspended_policy is not None:
+            await self._set_restart_policy(self._suspended_policy)
+            self._suspended_policy = None
+
+    async def _set_restart_policy(self, policy: Any) -> None:
+        failure = f"the restart policy of {self._name} could not be changed"
+        await self._containers.engine.call(failure, partial(self.container.update, restart_policy=policy))
 
     async def pause(self) -> None:
         async with self._lock:

@@ -434,7 +434,12 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         return self._disks.mounts
 
     async def break_disk(self, node: str, mode: DiskMode | None, slow_ms: int = 0) -> None:
+        # The engine doubles its pause after each failed start, which would prolong the outage beyond the fault.
+        if node in self._backends and mode in (DiskMode.FULL, DiskMode.ERROR):
+            await self._node(node).suspend_restart_policy()
         self._disks.controls.break_disk(node, mode, slow_ms)
+        if mode is None:
+            await self._node(node).restore_restart_policy()
 
     async def disk_report(self, node: str) -> DiskReport:
         return self._disks.controls.disk_report(node)

@@ -7,6 +7,7 @@ import pytest
 
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
+from cluster.faulty.control import DiskMode
 from cluster.faulty.power import Keeps
 from cluster.places import fuse_mount
 from cluster.places.base import Capability, Link, Shaping
@@ -95,7 +96,7 @@ def test_a_stores_directory_inside_the_mounted_project_gets_a_volume(tmp_path):
 async def test_a_nodes_write_to_its_store_is_delayed_and_then_lost_with_the_power(tmp_path):
     node = {"image": team.redis_image(), "command": "--protected-mode no --save ''", "depends_on": ["db"]}
     command = "--protected-mode no --dir /tmp --appendonly yes --appendfsync no"
-    store = {"image": node["image"], "command": command, "volumes": ["/tmp"], "user": "0"}
+    store = {"image": node["image"], "command": command, "volumes": ["/tmp"], "user": "0", "restart": "always"}
     (file := tmp_path / "compose.yaml").write_text(json.dumps({"services": {"api": node, "db": store}}))
     place = ComposePlace(Redis(), ["api"], tmp_path / "run", Deployment((str(file),), services=("api",)))
     place.equip({Capability.SHAPE_LINKS, Capability.CUT_POWER})
@@ -117,6 +118,10 @@ async def test_a_nodes_write_to_its_store_is_delayed_and_then_lost_with_the_powe
         assert await copy() == b"+OK\r\n"
         assert time.monotonic() - began_s >= 0.5
         assert await place.reset_links([Link("api", "db")]) == 1
+        for mode, policy in ((DiskMode.FULL, "no"), (None, "always")):
+            await place.break_disk("db", mode)
+            (container := place._node("db").container).reload()
+            assert container.attrs["HostConfig"]["RestartPolicy"]["Name"] == policy
         await place.disks()["db"].cut(Keeps.NOTHING)
         await place.kill_node("db")
         assert place.disks()["db"].lost.written > 0
