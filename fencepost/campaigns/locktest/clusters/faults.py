@@ -140,6 +140,8 @@ class ClusterFault:
     upgrades: bool = False
     #: The members of the store that it hits, if it hits a whole one.
     store: tuple[str, ...] = ()
+    #: Whether this fault of a store or its links runs with the required node faults, before all other cases.
+    early: bool = False
     #: Whether a test is incomplete without its case. For a failover, `Plan.must_fail_over` decides that.
     essential: bool = False
     #: The class of its rounds, if it needs steps or evidence of its own. See `rounds.kind_of`.

@@ -59,6 +59,7 @@ def _of_tier(tier: Tier, thorough: bool) -> tuple[ClusterFault, ...]:
         for_s=long_s or OUTAGE_S,
         min_s=long_s,
         restarts=False,
+        early=tier.is_store,
     )
     members = services[: None if thorough else 1] if services[1:] else ()
     return kill, cut, *(_of_member(kill, member) for member in members)

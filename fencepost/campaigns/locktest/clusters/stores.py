@@ -71,6 +71,7 @@ def _of_store(store: Tier) -> dict[Promise, tuple[ClusterFault, ...]]:
         untargeted=True,
         aftermath_s=0.5,
         store=members,
+        early=True,
         essential=True,
         round=ReloadRound,
     )

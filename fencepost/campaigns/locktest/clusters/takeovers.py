@@ -92,6 +92,7 @@ def _of_backends(backends: tuple[str, ...]) -> tuple[ClusterFault, ...]:
         # It may take its locks back, with what it had cached about them.
         aftermath_s=SETTLE_NS / NANOSECONDS,
         first_role=True,
+        early=True,
         round=UnawareRound,
     )
     stall = ClusterFault(

@@ -31,7 +31,7 @@ from cluster.plurals import counted
 from fencepost.campaigns.locktest.cases.case_scenario import Case
 from fencepost.campaigns.locktest.cases.combined_cases import MIXED_LEASES
 from fencepost.campaigns.locktest.cases.requirements import Evidence
-from fencepost.campaigns.locktest.clusters import disk_follow_ups, failovers, faults, other_services, quorum_probe
+from fencepost.campaigns.locktest.clusters import disk_follow_ups, failovers, faults, quorum_probe
 from fencepost.campaigns.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles
 from fencepost.campaigns.locktest.clusters.confirmations import confirmations, replay
 from fencepost.campaigns.locktest.clusters.faults import ClusterFault
@@ -213,13 +213,14 @@ class ClusterPlan:
 
     def _is_required(self, planned: Planned) -> bool:
         plan = self._plan
-        if planned.fault.essential or (planned.fault.store and planned.fault.row == other_services.CUT_OFF):
-            return True
+        is_first_target = planned.target in (None, (plan.roles or plan.nodes)[0])
+        if planned.fault.early:
+            return is_first_target
         if not plan.base.is_deployed or planned.fault not in REQUIRED:
             return False
         if planned.fault.deposes and not plan.roles:  # any node may lead, so each has its turn until the fault has hit
             return planned.fault.name not in self._hit
-        return planned.target in (None, (plan.roles or plan.nodes)[0])
+        return is_first_target
 
     def admit(self, waiting: Sequence[Job], running: int, *, beside_server: bool) -> Job | None:
         """Return which of the most valuable jobs is the cheapest to start now; None if there is no room for it."""
