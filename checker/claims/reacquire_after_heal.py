@@ -19,7 +19,7 @@ from itertools import takewhile
 from checker.bounds import FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
 from checker.claims import hangs, waits
 from checker.claims.possible_holds import Span, by_period, possible_spans, spans_of_key
-from checker.error_reasons import EXPECTED, Reason
+from checker.error_reasons import EXPECTED, KILLED, Reason
 from checker.explain.finding_messages import FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import latest_expiry_ns
@@ -150,7 +150,7 @@ class _Key:
                 yield self._finding(Verdict.INVALID, "stuck", headline, [roles[0], (release, "raised"), roles[1]])
             elif holder is None or holder.end + FREE_NS < last.last_time:
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
-            elif self._outlasts_run(holder, last) or self._is_kept(last):
+            elif self._outlasts_run(holder, last) or self._is_kept(first, last):
                 exempted["key still held at the end"] += 1
             elif holder.end == FOREVER and (raised := self._still_raising()):  # a taken lock explains only refusals
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {raised.error}", roles)
@@ -186,10 +186,11 @@ class _Key:
         starved = self._time.stalled_ns(release, grant.invoke.time, last.last_time) >= FREE_NS
         return None if starved or (release.completion.value or {}).get(EXPECTED) else release
 
-    def _is_kept(self, last: Operation) -> bool:
+    def _is_kept(self, first: Operation, last: Operation) -> bool:
         """Return whether known holders explain the attempt `last`, whatever became of their rivals' failed calls."""
-        # The final phase may replace the holder's client afterwards, which is recorded as a release.
+        # The final phase may replace the holder's client after the attempt `first`, and records that as a release.
         earlier = [one for one in self._operations if one.index < last.index]
+        earlier = [one for one in earlier if one.index < first.index or (one.f, one.error) != ("release", KILLED)]
         spans = possible_spans(earlier, self._exemptions, self._late_s_max)
         holder = self._last_holder([span for span in spans if span.kept and span.end < FOREVER])
         return holder is not None and self._outlasts_run(holder, last)

@@ -179,6 +179,10 @@ def test_a_lock_is_stuck_at_the_end(run):
     for very long: 1 c1 acquire lease={900|60}; 21 c2 acquire held
     and it is refused: 1 c1 acquire lease=900; 21 c2 acquire {held|failed}
     a script's lease is running: scripted=true; 1 c1 acquire lease={60|19.5}; 21 c2 acquire held
+    its client is replaced between attempts: scripted=true; 1 c1 acquire lease=60; 21 c2 acquire failed;
+        {22|19} c1 release killed; 23 c2 acquire held
+    and did not release it: scripted=true; 1 c1 acquire lease=60; 21 c2 acquire failed;
+        22 c1 release {killed|timeout}; 23 c2 acquire held
     a leftover explains no exception: lease=never; 1 c1 acquire; 2 c1 release killed; 21 c2 acquire held;
         5 c3 acquire {failed|raised}
     except under a fault: lease=never; 1 c1 acquire; 2 c1 release killed; 21 c2 acquire held; 5 c3 acquire raised;
