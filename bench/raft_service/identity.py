@@ -1,7 +1,7 @@
 """Measures whether nights tell the bugs of the Raft service apart, and whether their replays show them again.
 
 pairs     A is known, and a commit adds B. The night should be red.
-fixes     The same pairs, and then A's fix. Only A should be fixed. Replays decide that, so this night ends after them.
+fixes     The same pairs, and then A's fix. Only A should be fixed. Replays decide that, so those nights end after them.
 nights    One bug, over five nights with unrelated commits. It should be new once.
 replays   Whether `repro` shows each bug that a night reports within a minute, as the same bug.
 
@@ -32,7 +32,7 @@ PAIRS, NIGHTS, REPLAY_S = 6, 5, 60
 #: So many bugs take turns as A.
 KNOWN = 2
 #: A fix takes ten clean runs or more, and a night gives its replays half of its time.
-FIX_NIGHT_S = 780
+FIX_NIGHT_S, FIX_NIGHTS_MAX = 780, 4
 #: Searches of 150 s have missed these, so none is drawn.
 RARE = "late-vote-counted", "old-leader-accepted", "vote-not-persisted"
 POLL_S = 0.2
@@ -131,11 +131,15 @@ def pair(project: Project, first: str, second: str, *, fixes: bool) -> str:
         return "GREEN, and the search's violations were filed under A" if has_violation else "B did not show"
     if not fixes:
         return "red"
-    after = project.night(f"{first}+{second}.3", both, second, only_replays=True)
-    fixed = after.bugs("resolved")
+    after, reproduced = both, set()
+    for number in range(3, 3 + FIX_NIGHTS_MAX):
+        after = project.night(f"{first}+{second}.{number}", after, second, only_replays=True)
+        reproduced |= after.bugs("ongoing")
+        if known <= (fixed := after.bugs("resolved")):
+            break
     return (
         f"red; after A's fix, {len(known & fixed)} of {len(known)} known bugs are fixed; of {len(added)} added,"
-        f" {len(added & fixed)} are fixed and {len(added & after.bugs('ongoing'))} were reproduced"
+        f" {len(added & fixed)} are fixed and {len(added & reproduced)} were reproduced"
     )
 
 
