@@ -12,6 +12,8 @@ from typing import TypeVar
 from nemesis.kinds import (
     ALL_NODES,
     CRASHES,
+    DELAY,
+    DISK_SLOW,
     FAILOVERS,
     LAPSES,
     LEADERS,
@@ -58,8 +60,8 @@ class Decks:
     chain: float = math.inf
     #: Whether `nemesis.walk.situations` decides the rest. Otherwise a node leaves amid writes, and misses a few.
     deals_situations: bool = True
-    #: Whether `delay` and `disk-slow` are slight and last throughout. Otherwise they are severe and brief.
-    is_slowed: bool = True
+    #: The kinds that are slight and last throughout. Otherwise they are severe and brief.
+    slowing: Sequence[str] = (DELAY, DISK_SLOW)
 
 
 def _apart(*aims: Aim, early_ends: Sequence[bool] = (False, True)) -> Decks:
@@ -74,11 +76,11 @@ DECKS: Mapping[str, Decks] = {
     # Absent nodes miss so little that they catch up from a log, and no restart discards what they then have in memory.
     # The chain is short because a node that got a snapshot has no log to offer, so one snapshot leads to the next.
     ROTATIONS: replace(_apart(Aim.LEADER, Aim.OTHER, early_ends=(False,)), bursts=(15,), chain=5),
-    SINGLE: replace(_apart(Aim.LEADER, Aim.OTHER), is_slowed=False),
+    SINGLE: replace(_apart(Aim.LEADER, Aim.OTHER), slowing=()),
     # Only used if the nodes or the kinds of fault allow none of the `races`.
     RACES: _apart(Aim.ALL),
-    # The same for the `handovers`.
-    **dict.fromkeys((STORES, OWNERS, LAPSES, VARIANTS), _apart(Aim.LEADER, Aim.OTHER)),
+    # The same for the `handovers`. Most restart the nodes, which a slow disk would have to end for.
+    **dict.fromkeys((STORES, OWNERS, LAPSES, VARIANTS), replace(_apart(Aim.LEADER, Aim.OTHER), slowing=(DELAY,))),
     ALL_NODES: _apart(Aim.ALL),
     # Nodes restart in parallel, so a crash of all gives a bug in recovery several chances at once.
     CRASHES: _apart(Aim.ALL, Aim.ALL, Aim.LEADER, Aim.OTHER),

@@ -108,7 +108,7 @@ class Walk:
         if calls and steps in handovers.DECKS:
             self._race_deck = handovers.deck(steps, spec.named_kinds, terrain, draws)
         #: The kinds that slow the whole walk a little, instead of being drawn.
-        self._slowing = [kind for kind in moves.SLIGHT if kind in spec.named_kinds and decks.is_slowed]
+        self._slowing = [kind for kind in moves.SLIGHT if kind in spec.named_kinds and kind in decks.slowing]
         self._away_max = minority(len(terrain.nodes))
         #: Which of the absent nodes returns. Peers back off for as long as one is away, so none may stay by chance.
         self._returns = dealt(range(self._away_max), draws)
@@ -506,7 +506,7 @@ class Walk:
 
     async def _slow_down(self) -> None:
         for kind in self._slowing:
-            spec = moves.draw(kind, (*self._present(), *self._terrain.stores), self._draws, **moves.SLIGHT[kind])
+            spec = moves.draw(kind, tuple(self._present()), self._draws, **moves.SLIGHT[kind])
             await self._faults.keep(spec, self._tasks)
 
     async def _start_background(self) -> None:
