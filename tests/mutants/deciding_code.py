@@ -40,6 +40,7 @@ AREAS = {
         "checker/service/judge.py": all_but("_in_order marked exempt"),
         "fencepost/campaigns/locktest/judging/confirmation.py": all_but("representative_runs rank"),
         "fencepost/campaigns/locktest/judging/doubts.py": ALL,
+        "fencepost/campaigns/locktest/judging/symptoms.py": only("is_wrong_answer"),
         "fencepost/runs/analysis/judging.py": ALL,
     },
     "exit-codes": {
@@ -92,6 +93,7 @@ AREAS = {
     },
     "audits": {
         "checker/chances/minorities.py": ALL,
+        "checker/chances/occasions.py": only("_hits_nodes _of_store"),
         "checker/chances/promise_counts.py": ALL,
         "checker/chances/rules.py": ALL,
         "checker/promise_list.py": all_but("__init__"),
