@@ -62,7 +62,8 @@ def _troubled_takeover(*troubles: Step) -> Steps:
 
 def _at_round_token(multiple: int) -> Steps:
     """Return a move that loses the first request after a round token, which may be the one that reserves more."""
-    loss = Strike(STALL, At.ALL_UPLINKS, meanwhile=do.retake), do.wait(0.3, 0.4), _RESET_ONCE
+    # Meanwhile other requests use up the idle connections, so that the next one gets a new connection, and works.
+    loss = Strike(STALL, At.ALL_UPLINKS, meanwhile=do.retake), do.wait(0.55, 0.7), _RESET_ONCE
     return do.hold, do.count_to(multiple), *loss, do.heal, do.wait(0.5, 0.5), *_RELOAD
 
 
