@@ -340,12 +340,12 @@ class ClusterPlan:
             return None
         try:
             built, run = await self._attempt(planned, cluster)
+            self._disks.saw(planned, run)  # `-x` ends the test while the cluster is being removed
             if not _may_have_damaged(planned.fault, run.attempt, self._latest[job.name][2]):
                 pool.idle.append(cluster)
         finally:
             if cluster not in pool.idle:
                 await pool.discard(cluster)
-        self._disks.saw(planned, run)
         if planned.fault.untargeted and not run.causes and (reason := disk_follow_ups.off_disk(run.attempt)):
             store = planned.fault.store
             is_unused_store = store and reason == disk_follow_ups.UNUSED
