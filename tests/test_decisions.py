@@ -22,11 +22,14 @@ IDS = {path.parent.name: json.loads(path.read_text()) for path in sorted(STORED.
 #: The cases whose violations the releases before 0.4.0 took for an expiry, and so gave no ID. PySyncObj does not sync
 #: its journal, and loses grants in a power cut that are too young to have expired.
 ONCE_EXEMPT = {"pysyncobj": ("cluster.power-",)}
+#: The definite wrong answers that the releases before 0.6.0 reported as "seen once", which did not pass either.
+ONCE_UNCONFIRMED = {"patroni-sync": ("f272ef15",)}
 
 
 def check_released_ids(name, result):
     for ids in {frozenset(release[name]) for release in IDS.values() if name in release}:
-        parts = Tolerance(accepted={one: Accepted(one, one) for one in ids}).apply(result).parts
+        printed = (*ids, *ONCE_UNCONFIRMED.get(name, ()))
+        parts = Tolerance(accepted={one: Accepted(one, one) for one in printed}).apply(result).parts
         new = [part for part in parts if not part.tolerated]
         known = [part for part in new if not all(case.startswith(ONCE_EXEMPT.get(name, ())) for case in part.cases)]
         assert [(part.id, part.claim, part.cases) for part in known] == [], ids
