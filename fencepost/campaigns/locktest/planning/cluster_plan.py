@@ -142,8 +142,22 @@ class ClusterPlan:
         """Skip the disk faults that have this `store`; by default all."""
         if all(reason != known for known, _ in self._state.omissions.impossible.values()):
             self._disks.untested(reason)
-        self._skip("they need faulty disks", lambda fault: fault.on_disk and store in (None, fault.store), blocks=False)
+
+        def is_skipped(fault: ClusterFault) -> bool:
+            return fault.on_disk and store in (None, fault.store)
+
+        self._skip("they need faulty disks", is_skipped, blocks=self._asks_only_for(is_skipped))
         self._state.agenda.reserved = self._disks.most(self._pending())
+
+    def _asks_only_for(self, is_skipped: Callable[[ClusterFault], bool]) -> bool:
+        """Return whether a pattern of `-k` selects nothing but skipped faults of a store."""
+        spec = self._plan.subject.spec
+        for pattern in spec.only:
+            selects = replace(spec, only=(pattern,)).selects
+            selected = [planned.fault for name, (planned, _) in self._cases.items() if selects(name)]
+            if selected and all(fault.store and is_skipped(fault) for fault in selected):
+                return True
+        return False
 
     def _is_swap(self, fault: ClusterFault) -> bool:
         return quorum_probe.is_swap(fault, self._plan.aim(None, {}))

@@ -69,6 +69,12 @@ def test_a_store_without_a_volume_is_named_and_the_nodes_keep_their_power_cut(wi
     assert any("db has no volume" in note for note in done.notes)
 
 
+@pytest.mark.parametrize(("pattern", "code"), [("store-power", 3), ("store-p", 0)])
+def test_asking_only_for_an_impossible_power_cut_is_no_pass(with_data, pattern, code):
+    with_data.return_value = tuple(ROLES)
+    assert on_cluster({}, (pattern, "late-release")).exit_code == code
+
+
 def test_disk_faults_go_where_the_data_is():
     assert {planned.fault.store for planned in plan_of(scenario()).on_disks()} == {("db",)}
 
