@@ -53,6 +53,7 @@ ALWAYS = (
     "long-lease",
     "wait-11s",
     "server-restart-lease",
+    "cluster.slow.leader",
     "cluster.upgrade",
     "cluster.store-crash.*",
     "cluster.store-power.*",

@@ -20,6 +20,8 @@ QUEUE_S = 0.4
 SHARDED_COPIES = 8
 #: How often clients of all nodes ask at the same moment, and how long the winner holds the lock.
 RACES, RACE_HOLD_S = 30, 0.05
+#: Half of a slow node's round trip. A call that reaches it this long before a deadline is replicated only afterwards.
+LAST_MOMENT_S = faults.DELAY_MS / 1000
 
 
 def _held(key: Key) -> None:
@@ -180,6 +182,15 @@ def _lengthened(key: Key) -> None:
     key.release(own, (key.ask(ASK_AFTER, key.rival, (round.recovered,), at_s=first_lease_s),))
 
 
+def _renewed_last(key: Key) -> None:
+    round = key.round
+    own = key.set_up(round.prepared)
+    renewed = key.use("renew", "renew", own, (own,), at_s=max(0, key.subject.lease_s - LAST_MOMENT_S))
+    rival = key.ask("rival", key.rival, (renewed,))
+    key.await_in_fault(renewed, key.holder)
+    key.release(own, (rival,))
+
+
 def _missed(key: Key) -> None:
     round = key.round
     lane = round.lane_after_failover(key.holder)
@@ -286,6 +297,8 @@ LENGTHENED = LockState(
     lambda lock: _expires(lock) and lock.adapter.renews_for_any_lease,
     lease_s=_past_recovery_s,
 )
+#: Only the slow node has it. Its timer fires while it replicates the renewal, which that expiry must not undo.
+RENEWED_LAST = LockState("renewed-last", "a lock is renewed just before its lease ends", _renewed_last, RENEWED.applies)
 #: Only the case without a fault has it. A follower may not yet know a grant that it has passed on.
 FRESH = LockState("fresh", "a new holder checks and renews its lock", _fresh, asks_about_grants, symmetric=True)
 
@@ -308,6 +321,7 @@ STATES = (
     OUSTED_RENEW,
     TAKEN_OVER,
     LENGTHENED,
+    RENEWED_LAST,
     QUEUED,
     FRESH,
     CONTENDED,
@@ -316,7 +330,7 @@ STATES = (
 LASTING = (HELD, RENEWED, CONTENDED)
 _BASIC = (HELD, GRANTED)
 #: The states that add one call to a plainer state, and so show its bugs too.
-EXTENDING = (OUSTED_CHECK, OUSTED_RENEW, TAKEN_OVER, LENGTHENED, QUEUED, FRESH)
+EXTENDING = (OUSTED_CHECK, OUSTED_RENEW, TAKEN_OVER, LENGTHENED, RENEWED_LAST, QUEUED, FRESH)
 _OF_SINGLE_CASES = (RACED, HEALED, LATEST, CHECKED, MISSED, *EXTENDING)
 _OUSTED = (OUSTED_CHECK, OUSTED_RENEW)
 #: By the name of a fault: the states in which it tests one call of the adapter.
@@ -325,6 +339,7 @@ _OF_CALLS = {
     faults.ISOLATE.name: _OUSTED,
     faults.SPLIT.name: _OUSTED,
     faults.STOPPED.name: _OUSTED,
+    faults.SLOWED.name: (RENEWED_LAST,),
     faults.KILLED.name: (QUEUED,),
     faults.RESTART_ALL.name: (QUEUED, LENGTHENED),
 }
