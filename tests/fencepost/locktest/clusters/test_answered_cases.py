@@ -9,10 +9,10 @@ import pytest
 
 from checker.error_reasons import Reason
 from checker.operations import OPEN
-from fencepost.campaigns.locktest.clusters import deposed_leaders, failing_links, keep_alives, restarts
+from fencepost.campaigns.locktest.clusters import deposed_leaders, failing_links, faults, keep_alives, restarts
 from fencepost.campaigns.locktest.clusters.cases import Plan, Planned
 from fencepost.campaigns.locktest.lock_under_test import subject_of, with_nodes
-from fencepost.scenario import dump, load
+from fencepost.scenario import dump, load, promise_cases
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 
@@ -163,6 +163,20 @@ def test_each_call_that_may_keep_a_lock_is_made_through_two_nodes():
     steps = built(*keep_alives.faults(plan.subject), plan).script.steps
     kept = {(one.do, one.client % 3) for one in steps if one.do in ("renew", "lost") and one.until}
     assert kept == {(do, seat) for do in ("renew", "lost") for seat in (1, 2)}
+
+
+def test_every_audit_has_a_lease_that_ends_while_a_slow_leader_replicates_its_renewal():
+    plan = plan_of(lease="ends")
+    plan.subject = replace(plan.subject, adapter=replace(plan.subject.adapter, can=frozenset({"renew"})))
+    scenario = built(faults.SLOWED, plan).case.scenario
+    steps = {one.id: one for one in scenario.workload.steps}
+    own, renewal, rival = (steps[f"renewed-last-{name}"] for name in ("own", "renew", "rival"))
+    left_ms = dict(own.value)["lease_ms"] - renewal.at_ns / 10**6
+    assert 0 < left_ms < 2 * faults.DELAY_MS
+    assert plan.nodes[renewal.client % 3] == "n2"
+    assert (renewal.after, rival.after) == ((own.id,), (renewal.id,))
+    assert renewal.id in steps["over"].after
+    assert promise_cases.is_always_run(scenario.name)
 
 
 @pytest.mark.parametrize("fault", [restarts.STOP, deposed_leaders.DEPOSED], ids=lambda one: one.name)
