@@ -95,8 +95,8 @@ DECKS: Mapping[str, Mapping[str, Steps]] = {
         "lose-writes+token-100": _at_round_token(100),
     },
     kinds.LAPSES: {
-        "strand-holders": _stranded(*_RENEWED, _ISOLATE),
         "expire-together": (*_KEYS, do.renew_at_expiry, do.wait(0.5, 0.5), do.ask),
+        "strand-holders": _stranded(*_RENEWED, _ISOLATE),
         "hand-over-renewed": (do.hold, *_RENEWED, do.contest, _STOP, do.await_takeover, do.rest, do.await_new_holders),
         "hand-over-extended": (do.hold, do.renew_for_longer, _KILL, do.await_takeover, do.outlast_lease, do.ask),
         "strand-holders+paused": _stranded(_SLOW_NODE, _PAUSE),

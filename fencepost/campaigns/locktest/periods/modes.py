@@ -92,12 +92,14 @@ def _of_handovers(steps: str, seconds: float, failovers: int, *, brief_lease: bo
 STORES = _of_handovers(kinds.STORES, 150, 0)
 OWNERS = _of_handovers(kinds.OWNERS, 90, 12)
 LAPSES = _of_handovers(kinds.LAPSES, 55, 6, brief_lease=True)
+#: Only its first two moves. In `LEASES`, few renewals meet an expiry.
+FIRST_LAPSES = _of_handovers(kinds.LAPSES, 12, 0, brief_lease=True)
 VARIANTS = _of_handovers(kinds.VARIANTS, 60, 8)
 
 _PLAIN = ROTATIONS, SITUATIONS, CRASHES
 #: A search runs the opening, and then repeats the lap. Modes for one sort of cluster stay together, since there may be
 #: room for only one.
-OPENING = RACES, FAILOVERS, LEASES, *_PLAIN
+OPENING = RACES, FAILOVERS, LEASES, FIRST_LAPSES, *_PLAIN
 LAP = RACES, EXPIRIES, RACES, LEASES, EPOCHS, HINDRANCES, EPOCHS, HINDRANCES, *_PLAIN, *_PLAIN
 
 

@@ -57,7 +57,7 @@ def test_periods_with_an_exempt_overlap_stay_on_disk_up_to_a_limit(monkeypatch, 
 
 def test_the_first_cluster_has_faulty_disks_and_then_takes_turns_with_a_plain_one():
     had = defaultdict(set)
-    _, names = search(lambda number, kinds: had[number].update(kinds), periods=6)
+    _, names = search(lambda number, kinds: had[number].update(kinds), periods=7)
     equipped = {names[number].split(".")[1] for number, kinds in had.items() if "power-cut" in kinds}
     assert equipped == {"1", "3"}
 
