@@ -131,8 +131,10 @@ def pair(project: Project, first: str, second: str, *, fixes: bool) -> str:
         return "GREEN, and the search's violations were filed under A" if has_violation else "B did not show"
     if not fixes:
         return "red"
-    after, reproduced = both, set()
-    for number in range(3, 3 + FIX_NIGHTS_MAX):
+    # A replay's rate can be measured only while its bug is there, and a short night has no time left for that.
+    after = project.night(f"{first}+{second}.3", both, first, second, only_replays=True)
+    reproduced: set[str] = set()
+    for number in range(4, 4 + FIX_NIGHTS_MAX):
         after = project.night(f"{first}+{second}.{number}", after, second, only_replays=True)
         reproduced |= after.bugs("ongoing")
         if known <= (fixed := after.bugs("resolved")):

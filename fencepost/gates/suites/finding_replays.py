@@ -127,6 +127,10 @@ class FindingReplays:
             file(self.entries)
 
         self._each(jobs, replay, note)
+        if left_s is not None and any(entry.fuzz for entry in planned):  # a search leaves `finish` no time for this
+            shown = [bug for bug in storage.load(self.findings) if self.by_finding.get(bug.id, Replayed()).reproduced]
+            due = [] if self.interrupted else self._jobs(shown, planned, shard)
+            self._each(due, lambda job, workers: self._measure(job, until, workers), lambda *_: file(self.entries))
         return [job.finding for job in jobs if job.finding.id in self.by_finding]
 
     def finish(self, planned: Sequence[SuiteEntry], entries: Sequence[SuiteRun], suite: str, left_s: float) -> None:
