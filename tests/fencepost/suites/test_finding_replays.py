@@ -8,6 +8,7 @@ from rich.console import Console
 
 from fencepost.basics.exits import UserError
 from fencepost.campaigns import run_or_test
+from fencepost.findings.sightings import Replayed
 from fencepost.gates.suites.finding_replays import FindingReplays
 from fencepost.scenario import read
 from fencepost.scenario.suite_file import SuiteEntry
@@ -36,3 +37,20 @@ def test_a_finding_is_replayed_on_its_own_entry_of_a_matrix(versions, shard, lef
     ):
         list(FindingReplays(tmp_path / "findings", tmp_path, Console(quiet=True)).run(planned, shard, left_s))
     assert [call.args[0].server_version for call in replay.call_args_list] == replayed_on
+
+
+@pytest.mark.parametrize(
+    ("fuzz", "left_s", "reproduced", "is_measured"),
+    [(True, 600, True, True), (False, 600, True, False), (True, None, True, False), (True, 600, False, False)],
+)
+def test_a_replay_s_rate_is_measured_before_a_search_takes_the_time(fuzz, left_s, reproduced, is_measured, tmp_path):
+    (finding,) = night(tmp_path, Story().overlap(1).run(tmp_path))[1].new
+    file = tmp_path / "findings" / finding.id / "repro.yaml"
+    file.write_text(f"{CALM}name: load\n")
+    replays = FindingReplays(tmp_path / "findings", tmp_path, Console(quiet=True))
+    with (
+        mock.patch.object(FindingReplays, "_replay", return_value=Replayed(reproduced=reproduced)),
+        mock.patch.object(FindingReplays, "_measure", return_value=Replayed()) as measure,
+    ):
+        replays.run([SuiteEntry(file, fuzz=fuzz)], (1, 1), left_s)
+    assert (measure.called, replays.by_finding[finding.id].reproduced) == (is_measured, reproduced)
