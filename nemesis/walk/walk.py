@@ -139,6 +139,9 @@ class Walk:
         end_s = now_s() + self._spec.for_ns / 1e9
         async with self._tasks:
             await self._slow_down()
+            if going and self._repeated and not self._terrain.stores:  # nodes on a store take no snapshots
+                await self._warm_up()
+                end_s = now_s() + self._spec.for_ns / 1e9
             upcoming = self._moves()
             while going and (now_s() < end_s or self._owes_measurement()) and (move := next(upcoming, None)):
                 epoch = epoch_of(move)
@@ -151,6 +154,12 @@ class Walk:
         serving = not has_recovery_failed and await self._settle()
         await self._waits.await_survivors()
         return serving
+
+    async def _warm_up(self) -> None:
+        """Give a replay's fresh cluster what a search's has: held keys, and a snapshot that was taken amid writes."""
+        self._load.burst(FULL_RATE)
+        await asyncio.gather(self._watch.await_grants(MANY_GRANTS, 2 * BRIEF_S), asyncio.sleep(BRIEF_S))
+        self._load.set_rate(LOW_RATE)
 
     def _moves(self) -> Iterator[str]:
         if self._repeated:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from nemesis.walk.load import FULL_RATE
 from nemesis.walk.move_names import is_move, name_of
 from tests.nemesis.walked_cluster import Cluster
 
@@ -48,3 +49,11 @@ def test_a_walk_with_no_other_move_still_makes_faults(steps, kind, move):
 )
 def test_other_texts_are_no_moves(text):
     assert not is_move(text)
+
+
+@pytest.mark.parametrize("moves", [[], ["kill-leader"]])
+def test_only_a_replay_writes_at_full_rate_before_its_first_move(moves):
+    cluster, rates = Cluster(probed=True), []
+    cluster.burst = lambda rate: cluster.moves or rates.append(rate)
+    assert cluster.walked(KINDS, 1, moves=moves).moves
+    assert rates == [FULL_RATE] * len(moves)
