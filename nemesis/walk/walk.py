@@ -139,7 +139,8 @@ class Walk:
         end_s = now_s() + self._spec.for_ns / 1e9
         async with self._tasks:
             await self._slow_down()
-            if going and self._repeated and not self._terrain.stores:  # nodes on a store take no snapshots
+            # A handover sets up its own keys.
+            if going and set(map(name_of, self._repeated)).difference(handovers.HANDOVERS):
                 await self._warm_up()
                 end_s = now_s() + self._spec.for_ns / 1e9
             upcoming = self._moves()

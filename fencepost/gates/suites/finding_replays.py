@@ -173,7 +173,7 @@ class FindingReplays:
         self,
         jobs: Sequence[_Job],
         replay: Callable[[_Job, Workers], _Ran | Replayed],
-        note: Callable[[_Job, Replayed], None],
+        note: Callable[[_Job, Replayed], object],
     ) -> None:
         """Make the runs of each job with `replay`, which may be called in a thread, and `note` its result."""
 
