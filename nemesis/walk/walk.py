@@ -140,7 +140,7 @@ class Walk:
         async with self._tasks:
             await self._slow_down()
             # A handover sets up its own keys.
-            if going and set(map(name_of, self._repeated)).difference(handovers.HANDOVERS):
+            if going and set(self._repeated).difference(handovers.HANDOVERS):
                 await self._warm_up()
                 end_s = now_s() + self._spec.for_ns / 1e9
             upcoming = self._moves()
