@@ -4,24 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.places.base import Exit, ProcessState
+from cluster.places.base import Exit
 from nemesis.exit_watcher import RESTARTS_MAX, ExitWatcher
-
-
-class Dead:
-    """A place whose only node never stays up."""
-
-    nodes = ("n1",)
-    starts = 0
-
-    async def state(self, node):
-        return ProcessState.DEAD
-
-    async def account(self, node):
-        return "n1 exited with code 0; it logged nothing"
-
-    async def start_node(self, node):
-        self.starts += 1
+from tests.nemesis.dead_place import Dead
 
 
 class WithPolicy(Dead):

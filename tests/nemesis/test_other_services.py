@@ -11,7 +11,7 @@ from nemesis.exit_watcher import ExitWatcher
 from nemesis.faults.clocks import EXACT
 from nemesis.faults.registry import built_in
 from nemesis.spec import FaultSpec
-from tests.nemesis.test_exit_watcher import Dead
+from tests.nemesis.dead_place import Dead
 
 MEMBERS = ("e1", "e2", "e3")
 

@@ -17,8 +17,7 @@ from cluster.readiness import await_ready
 from cluster.systems.base import Address
 from cluster.systems.redis import Redis
 from cluster.systems.server import ask
-from tests.cluster.places.docker.compose.test_node_disks import volume
-from tests.cluster.places.docker.compose.test_tiers import resolved
+from tests.cluster.places.docker.compose.resolved_files import resolved, volume
 from tests.fencepost.clusters import team
 from tests.needed import needs
 from tests.patience import PATIENCE_S

@@ -23,13 +23,10 @@ from cluster.readiness import await_ready
 from cluster.systems.redis import Redis
 from cluster.systems.server import ask
 from fencepost import scenario
+from tests.cluster.places.docker.compose.resolved_files import volume
 from tests.fencepost.clusters import team
 from tests.needed import needs
 from tests.patience import PATIENCE_S
-
-
-def volume(source, target, **more):
-    return {"type": "volume", "source": source, "target": target, **more}
 
 
 def chosen(mounts, declared=(), data=(), **more):

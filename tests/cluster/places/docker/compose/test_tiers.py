@@ -10,6 +10,7 @@ from cluster.container_spec import Role
 from cluster.errors import DeploymentError
 from cluster.places.docker.compose import images, project, tiers
 from cluster.systems.base import client_nodes
+from tests.cluster.places.docker.compose.resolved_files import resolved
 
 EXPOSED = {"patroni": ["5432/tcp", "8008/tcp"], "nats": ["4222/tcp", "8222/tcp"], "redis": ["6379/tcp"]}
 PATRONI = """
@@ -64,13 +65,6 @@ peer: {image: consul, command: agent -join consul-bootstrap, depends_on: [consul
 @pytest.fixture(autouse=True)
 def no_engine(monkeypatch):
     monkeypatch.setattr(images, "exposed_ports", lambda service, **_: EXPOSED.get(service.get("image"), ()))
-
-
-def resolved(text):
-    services = yaml.safe_load(text)
-    for service in services.values():
-        service["depends_on"] = {name: {"condition": "service_started"} for name in service.get("depends_on", ())}
-    return {"services": services}
 
 
 @pytest.mark.parametrize(
