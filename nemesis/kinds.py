@@ -166,7 +166,7 @@ CLUSTER_PACE = "cluster"
 #: Its values of `steps`, which `nemesis.walk.decks` defines.
 _OF_NODES = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes", "rotations", "races"
 MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES, ROTATIONS, RACES = _OF_NODES
-STORES, OWNERS, LAPSES, VARIANTS = _HANDOVERS = "stores", "owners", "lapses", "variants"
+STORES, OWNERS, LAPSES, RENEWALS, VARIANTS = _HANDOVERS = "stores", "owners", "lapses", "renewals", "variants"
 STEPS = *_OF_NODES, *_HANDOVERS
 #: Its option that names the first situations.
 FIRST = "first"
@@ -617,9 +617,9 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     "short relays of any node, with few writes and no further restarts. The cluster recovers "
                     "between faults of `single` nodes, of `all`, `crashes` of one or all, whole `failovers`, and "
                     "aimed `races`, which come once each. So do the "
-                    "[handovers](../internals/cluster-search.md#handovers) of `stores`, `owners`, `lapses` and "
-                    "`variants`, with the workload `steady`. Except with `single`, `delay` and `disk-slow` are slight "
-                    "and last throughout",
+                    "[handovers](../internals/cluster-search.md#handovers) of `stores`, `owners`, `lapses`, `renewals` "
+                    "and `variants`, with the workload `steady`. Except with `single`, `delay` and `disk-slow` are "
+                    "slight and last throughout",
                 ),
                 FIRST: Parameter(
                     Form.SITUATIONS,

@@ -21,6 +21,7 @@ from nemesis.kinds import (
     OWNERS,
     RACES,
     RELAYS,
+    RENEWALS,
     ROTATIONS,
     SINGLE,
     STORES,
@@ -80,7 +81,9 @@ DECKS: Mapping[str, Decks] = {
     # Only used if the nodes or the kinds of fault allow none of the `races`.
     RACES: _apart(Aim.ALL),
     # The same for the `handovers`. Most restart the nodes, which a slow disk would have to end for.
-    **dict.fromkeys((STORES, OWNERS, LAPSES, VARIANTS), replace(_apart(Aim.LEADER, Aim.OTHER), slowing=(DELAY,))),
+    **dict.fromkeys(
+        (STORES, OWNERS, LAPSES, RENEWALS, VARIANTS), replace(_apart(Aim.LEADER, Aim.OTHER), slowing=(DELAY,))
+    ),
     ALL_NODES: _apart(Aim.ALL),
     # Nodes restart in parallel, so a crash of all gives a bug in recovery several chances at once.
     CRASHES: _apart(Aim.ALL, Aim.ALL, Aim.LEADER, Aim.OTHER),

@@ -41,7 +41,7 @@ _RETURN = do.heal, do.ask_some, do.wait(1.5, 2), do.ask
 
 def _amid_writes(*faults: Step) -> Steps:
     """Return a move whose fault comes right after some grants and releases."""
-    return do.hold, do.write, *faults, *_ASK_TWICE
+    return do.hold, do.keep_checking, do.write, *faults, *_ASK_TWICE
 
 
 def _disturbed(fault: Strike, *then: Step) -> Steps:
@@ -72,6 +72,12 @@ def _stranded(*faults: Step) -> Steps:
     return do.hold_at_node, *faults, do.await_takeover, do.await_new_holders, do.ask_absent, do.heal, do.ask
 
 
+def _renewed_during(outage: Strike) -> Steps:
+    """Return a move whose rivals test the renewals that a node has confirmed while it could not store them."""
+    holders = do.hold, do.keep_renewing, do.keep_checking
+    return *holders, outage, do.outlast_lease, do.rest, do.contest, do.heal, do.ask
+
+
 #: All other locks expire meanwhile, and only renewals keep these.
 _RENEWED = do.keep_renewing, do.outlast_lease
 _JUMP: Options = {"jump": JUMP_NS}
@@ -95,12 +101,16 @@ DECKS: Mapping[str, Mapping[str, Steps]] = {
         "lose-writes+token-100": _at_round_token(100),
     },
     kinds.LAPSES: {
+        "renew-without-store": _renewed_during(Strike(PARTITION, At.ALL_UPLINKS)),
         "expire-together": (*_KEYS, do.renew_at_expiry, do.wait(0.5, 0.5), do.ask),
         "strand-holders": _stranded(*_RENEWED, _ISOLATE),
+    },
+    kinds.RENEWALS: {
         "hand-over-renewed": (do.hold, *_RENEWED, do.contest, _STOP, do.await_takeover, do.rest, do.await_new_holders),
         "hand-over-extended": (do.hold, do.renew_for_longer, _KILL, do.await_takeover, do.outlast_lease, do.ask),
         "strand-holders+paused": _stranded(_SLOW_NODE, _PAUSE),
         "strand-holders+uplinks": _stranded(*_RENEWED, _SLOW_NODE, _CUT_UPLINKS),
+        "renew-without-store+killed": _renewed_during(Strike(KILL, At.STORE)),
     },
     kinds.VARIANTS: {
         "replace-owner+uplinks": _behind_back(_CUT_UPLINKS, do.wait(3, 5)),
@@ -156,5 +166,5 @@ def deck(steps: str, named: Collection[str], terrain: Terrain, draws: random.Ran
     moves = [move for move in moves if terrain.stores or not needs_store(move)]
     moves = [move for move in moves if terrain.renews_for_longer or not needs_longer_renewals(move)]
     # A store's faults go from mild to severe, so that a bug is blamed on the mildest that shows it.
-    fixed = {kinds.STORES: len(moves), kinds.VARIANTS: 0}.get(steps, 2)
+    fixed = {kinds.STORES: len(moves), kinds.VARIANTS: 0}.get(steps, 3)
     return moves[:fixed] + draws.sample(moves[fixed:], len(moves[fixed:]))

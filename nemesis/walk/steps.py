@@ -236,6 +236,17 @@ async def keep_renewing(scene: Scene) -> None:
     scene.start(map(renew, scene.watched))
 
 
+async def keep_checking(scene: Scene) -> None:
+    """Let every other watched holder keep asking. The rest stay free to renew, since a check may hang."""
+
+    async def check(grant: Event) -> None:
+        while True:
+            await asyncio.sleep(scene.stage.draws.uniform(RETRY_S, 4 * RETRY_S))
+            await scene.keys.check(grant)
+
+    scene.start(map(check, scene.watched[::2]))
+
+
 async def retake(scene: Scene) -> None:
     """Begin to acquire the free keys, and release them again."""
     scene.start(scene.keys.demand(scene.seat, key) for key in list(scene.keys.free))

@@ -118,7 +118,7 @@ class Service:
     async def use(self, f, node, key, token, lease_ms=None):
         await asyncio.sleep(0.02)
         if (cache := self.cache(node, key, writes=f == "release")) is None:
-            return Outcome("ok") if (f, self.defect) == ("release", "ignores a failed release") else ERROR
+            return Outcome("ok") if self.defect == f"ignores a failed {f}" else ERROR
         holds = key in cache and cache[key].token == token
         if f == "lost":
             return Outcome("fail", error="held") if holds else Outcome("ok")
@@ -139,7 +139,7 @@ class Service:
 
     def walked(self, move, seconds=0.1, **terms):
         """Repeat a move for so long, and at least once."""
-        is_brief = move in handovers.DECKS["lapses"]
+        is_brief = move in (*handovers.DECKS["lapses"], *handovers.DECKS["renewals"])
         lease_ms = 3000 if is_brief else 60_000
         workload = WorkloadSpec(
             "steady", CLIENTS, keys=1, rate=12, lease_ms=lease_ms, hold_ms=(30_000, 60_000), asks=("renew", "lost")

@@ -19,6 +19,8 @@ EXPOSED = [
     ("replace-owner", "keeps old entries", "answers"),
     ("take-over-many", "loads one page", "mutual-exclusion"),
     ("strand-holders", "serves when replaced", "mutual-exclusion"),
+    ("renew-without-store", "ignores a failed renew", "mutual-exclusion"),
+    ("renew-without-store", "ignores a failed lost", "answers"),
     ("hand-over-renewed", "forgets renewals", "mutual-exclusion"),
     ("hand-over-extended", "forgets a longer lease", "mutual-exclusion"),
 ]
@@ -86,7 +88,7 @@ def test_a_deck_has_only_the_moves_that_the_cluster_allows():
     assert not any(map(missing, handovers.DECKS))
     assert missing("stores", ["kill", "partition", "clock"]) == {"power-off-store"}
     assert missing("stores", stores=()) >= {"crash-store", "power-off-store"}
-    assert missing("lapses", renews_for_longer=False) == {"hand-over-extended"}
+    assert missing("renewals", renews_for_longer=False) == {"hand-over-extended"}
 
 
 def test_each_move_can_be_repeated_and_skipped_by_its_name():

@@ -91,28 +91,29 @@ def _of_handovers(steps: str, seconds: float, failovers: int, *, brief_lease: bo
 
 STORES = _of_handovers(kinds.STORES, 150, 0)
 OWNERS = _of_handovers(kinds.OWNERS, 90, 12)
-LAPSES = _of_handovers(kinds.LAPSES, 55, 6, brief_lease=True)
-#: Only its first two moves. In `LEASES`, few renewals meet an expiry.
-FIRST_LAPSES = _of_handovers(kinds.LAPSES, 12, 0, brief_lease=True)
+LAPSES = _of_handovers(kinds.LAPSES, 45, 4, brief_lease=True)
+RENEWALS = _of_handovers(kinds.RENEWALS, 45, 6, brief_lease=True)
 VARIANTS = _of_handovers(kinds.VARIANTS, 60, 8)
 
 _PLAIN = ROTATIONS, SITUATIONS, CRASHES
 #: A search runs the opening, and then repeats the lap. Modes for one sort of cluster stay together, since there may be
 #: room for only one.
-OPENING = RACES, FAILOVERS, LEASES, FIRST_LAPSES, *_PLAIN
+OPENING = RACES, FAILOVERS, LEASES, LAPSES, *_PLAIN
 LAP = RACES, EXPIRIES, RACES, LEASES, EPOCHS, HINDRANCES, EPOCHS, HINDRANCES, *_PLAIN, *_PLAIN
 
 
 def opening(*, has_store: bool, has_leader: bool) -> tuple[Mode, ...]:
     """Return the first modes. A verdict needs the store's faults, and races need an election to aim at."""
     if has_store and not has_leader:
-        return STORES, OWNERS, LAPSES, VARIANTS, LEASES, FAILOVERS, RACES, *_PLAIN
-    if has_store or not has_leader:
-        return *[STORES] * has_store, RACES, FAILOVERS, OWNERS, LAPSES, LEASES, *_PLAIN
+        return STORES, LAPSES, OWNERS, RENEWALS, VARIANTS, LEASES, FAILOVERS, RACES, *_PLAIN
+    if has_store:
+        return STORES, LAPSES, RACES, FAILOVERS, OWNERS, RENEWALS, LEASES, *_PLAIN
+    if not has_leader:
+        return RACES, FAILOVERS, LAPSES, OWNERS, RENEWALS, LEASES, *_PLAIN
     return OPENING
 
 
 def lap(*, has_store: bool) -> tuple[Mode, ...]:
     if has_store:
-        return VARIANTS, STORES, OWNERS, LAPSES, VARIANTS, *LAP
-    return *LAP, OWNERS, LAPSES, VARIANTS
+        return VARIANTS, STORES, LAPSES, OWNERS, RENEWALS, VARIANTS, *LAP
+    return *LAP, OWNERS, LAPSES, RENEWALS, VARIANTS
