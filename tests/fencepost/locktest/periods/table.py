@@ -32,6 +32,7 @@ from fencepost.campaigns.locktest import campaign, runner
 from fencepost.campaigns.locktest.bug_stories import BugStories
 from fencepost.campaigns.locktest.clusters import worker
 from fencepost.campaigns.locktest.clusters.cases import Plan
+from fencepost.campaigns.locktest.periods import modes
 from fencepost.campaigns.locktest.planning.agenda import Agenda
 from fencepost.campaigns.locktest.running import case_directories, case_executor
 from fencepost.campaigns.locktest.running.case_executor import Executor
@@ -51,10 +52,11 @@ SAMPLE_S, KEY_EVENTS_MAX = 3, 40
 TRACES = "acquire", "acquire-released", "release", "refused", "wait", "give-up", "hold"
 #: The sorts of period.
 NO_FAULT, FAULTS, DEMAND = "no fault", "faults", "demand"
-#: The command line, with a search that deletes no period.
+#: The command line, with a search that deletes no period, and begins with short leases to keep its recording small.
 _KEEPING = """
 from fencepost import cli
-from fencepost.campaigns.locktest.periods import search_log
+from fencepost.campaigns.locktest.periods import modes, search_log
+modes.FIRST_FAILOVERS = modes.FAILOVERS
 search_log._delete = lambda attempt: None
 cli.main()
 """
@@ -151,6 +153,7 @@ def replaying(runs):
         mock.patch.object(campaign, "started", return_value=contextlib.nullcontext(server)),
         mock.patch.object(worker, "started", return_value=contextlib.nullcontext(cluster)),
         mock.patch.object(Plan, "no_disks", None),
+        mock.patch.object(modes, "FIRST_FAILOVERS", modes.FAILOVERS),  # as it was recorded
         mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
         mock.patch.object(case_executor, "_load_of", return_value=_OneAtATime(1)),
         mock.patch.object(case_directories, "record_subject", lambda _, folder, __: folder.code.mkdir()),
