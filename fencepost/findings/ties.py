@@ -2,7 +2,8 @@
 
 1. If its replay passes on the build that first showed the known bug, it is another bug.
 2. The same story is the same bug, whichever check noticed it.
-3. Stories whose faults have no class in common, such as a clock jump and an outage, are different bugs.
+3. Stories whose faults have no class in common, such as a clock jump and an outage, are different bugs. Nor does
+   a bug whose story hits a store explain another move that spares it.
 4. One bug has many routes. So a violation that the known bug's first build shows too is taken for one of them: no
    later change has caused it. If it is another bug, the known one's fix parts them.
 5. Without two stories to compare, the same move is the same bug, unless the known story has stopped failing or
@@ -22,6 +23,7 @@ from checker.severity import is_safety
 from fencepost.findings.finding import TrackedBug
 from fencepost.results.bugs.bug import Bug
 from fencepost.results.bugs.bug_marks import Basis
+from fencepost.results.bugs.needs import STORE_FAULT
 from fencepost.results.bugs.same_bug import are_diagnosed, gravity, share_a_diagnosis
 from nemesis.kinds import RANDOM
 
@@ -50,6 +52,8 @@ def between(known: TrackedBug, seen: Bug, *, on_first_build: bool, replay_missed
     if new.story and new.story in (old.story, *(signature.needs for signature in known.signatures)):
         return Tie.STORY
     if old.classes and new.classes and set(old.classes).isdisjoint(new.classes):
+        return Tie.NONE
+    if STORE_FAULT in old.classes and new.spares_store and new.move not in known.moves:
         return Tie.NONE
     is_new_diagnosis = are_diagnosed(known.marks, seen.marks) and not share_a_diagnosis(known.marks, seen.marks)
     if is_new_diagnosis and not (new.story or on_first_build):

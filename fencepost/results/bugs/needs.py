@@ -13,8 +13,13 @@ from dataclasses import dataclass
 from fencepost.results.bugs.bug_marks import class_of
 from fencepost.scenario import Scenario
 from nemesis import roles
-from nemesis.spec import FaultSpec
+from nemesis.spec import CLIENT, FaultSpec
+from nemesis.walk import handovers
+from nemesis.walk.move_names import name_of
 from workloads.spec import WAIT
+
+STORE_FAULT = "a fault of the store"
+_STORE_MOVES = {name_of(move) for move in handovers.HANDOVERS if handovers.needs_store(move)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +34,13 @@ class Needs:
     #: The IDs of the known bugs on whose first builds this one's replay has failed, and those on whose it has passed.
     fails_beside: tuple[str, ...] = ()
     passes_beside: tuple[str, ...] = ()
+
+    @property
+    def spares_store(self) -> bool:
+        """Whether its story, or else its move, is known to have no fault of a store."""
+        if self.story:
+            return STORE_FAULT not in self.classes
+        return bool(self.move) and self.move not in _STORE_MOVES
 
     @property
     def text(self) -> str:
@@ -47,7 +59,16 @@ def of_story(story: Scenario | None) -> Needs:
     faults = {f"{fault.fault} of {_victims(fault, story)}" for fault in story.nemesis}
     after = {call for call, follows_fault in calls if follows_fault}
     text = ", then ".join(" and ".join(sorted(part)) for part in (before, faults, after) if part)
-    return Needs(story=text, classes=tuple(sorted({class_of(fault.fault) for fault in story.nemesis})))
+    classes = {STORE_FAULT if _hits_store(fault, story) else class_of(fault.fault) for fault in story.nemesis}
+    return Needs(story=text, classes=tuple(sorted(classes)))
+
+
+def _hits_store(fault: FaultSpec, story: Scenario) -> bool:
+    """Return whether a fault names a service that is no node. A stored story does not say more about that service."""
+    if story.deployment is None or not isinstance(fault.target, tuple):
+        return False
+    names = set(fault.target) - {*story.roles, *story.node_names()}
+    return not all(map(CLIENT.fullmatch, names))
 
 
 def _targets(fault: FaultSpec) -> tuple[str, ...]:
@@ -58,6 +79,8 @@ def _victims(fault: FaultSpec, story: Scenario) -> str:
     targets = _targets(fault)
     if fault.cuts:
         return "some links"
+    if _hits_store(fault, story):
+        return "the store"
     if targets == ("all",):
         return "all nodes"
     if len(targets) > 1:

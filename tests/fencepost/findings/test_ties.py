@@ -5,6 +5,7 @@ from dataclasses import replace
 import msgspec
 import pytest
 
+from cluster.container_spec import Deployment
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.failure_marks import of_search
 from fencepost.commands import bug_ids
@@ -98,6 +99,7 @@ def test_names_times_checks_and_other_writes_are_not_needed(edit, tmp_path):
 SIGNATURE = Signature("fencing", TEST_FAILURE, ("random",), "mine", situation="search", needs="the move a")
 UNTOLD = TrackedBug(SIGNATURE, "", (), (SuiteRunCounts("", 1, 1),), Size(0, 0, 0), moves=("a", "b"))
 TOLD = replace(UNTOLD, needs=Needs("", "s", ("outage",)), further=(FurtherId(replace(SIGNATURE, needs="t")),))
+OF_STORE = replace(UNTOLD, needs=Needs("", "s", (needs.STORE_FAULT, "outage")))
 IT = (UNTOLD.id,)
 
 
@@ -126,6 +128,12 @@ def seen(what, claim="fencing"):
         (UNTOLD, Needs("a", "s", ("outage",)), "", Tie.MOVE),
         (UNTOLD, Needs("x"), "", Tie.NONE),
         (UNTOLD, Needs(), "", Tie.NONE),
+        (OF_STORE, Needs("partition-leader"), "first", Tie.NONE),
+        (OF_STORE, Needs("power-off-store"), "first", Tie.BUILD),
+        (OF_STORE, Needs("power-off-store", "t", ("outage",)), "first", Tie.NONE),
+        (OF_STORE, Needs("x", "t", (needs.STORE_FAULT,)), "first", Tie.BUILD),
+        (OF_STORE, Needs("a"), "first", Tie.MOVE),
+        (OF_STORE, Needs(), "first", Tie.BUILD),
     ],
 )
 def test_the_evidence_for_a_known_bug(known, what, facts, tie):
@@ -348,3 +356,11 @@ def test_a_move_that_breaks_the_first_build_too_explains_no_new_diagnosis(diagno
 def test_a_story_with_a_new_diagnosis_is_not_known_by_its_move(search, tmp_path):
     new(tmp_path, search("a"))
     assert outcome(tmp_path, search("a", "pause", "2", diagnosis="early expiry")) == (1, 2)
+
+
+@pytest.mark.parametrize("target", [("db",), ("peer",), ("n1",), ("client-0",), "all"])
+def test_a_story_says_whether_it_hits_the_store(target, tmp_path):
+    (tmp_path / "story.yaml").write_text(STORY)
+    story = read(tmp_path / "story.yaml")
+    found = needs.of_story(replace(story, deployment=Deployment(), nemesis=(replace(story.nemesis[0], target=target),)))
+    assert ("pause of the store" in found.story) == (not found.spares_store) == (target == ("db",))
