@@ -76,6 +76,8 @@ def _with_run_options(request: Request, claims: Sequence[str] | None, *, own_err
     request = msgspec.structs.replace(request, path=run.folder.history, cut_short=run.cut_short)
     if not run.has_rules:
         return request
+    if request.reading.layout.time_unit not in (None, "ns"):  # every lease would seem to have expired
+        raise UserError(f"{run.folder.path}: a run's times are in ns; omit --time-unit")
     options = run.options
     warnings: tuple[str, ...] = ()
     if request.options.tokens_span_keys:

@@ -12,6 +12,7 @@ import pytest
 
 from checker.formats import input_decoding
 from tests.docs.markdown import DOCS, blocks
+from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
 from tests.sampling import first_quick
 
@@ -138,6 +139,11 @@ def test_the_time_unit_is_stated_and_can_be_named(check):
     code, output = check("h", {"h": "\n".join(map(json.dumps, history))})
     assert (code, "--time-unit ms" in output) == (1, True)
     assert check("h --time-unit ms")[0] == 0
+
+
+def test_another_time_unit_cannot_expire_the_leases_of_a_run(check, tmp_path):
+    fencepost("run", "split-brain", "--place", "sim", "--store", "store", cwd=tmp_path)
+    assert [check(f"store/latest --time-unit {unit}")[0] for unit in ("ns", "ms")] == [1, 254]
 
 
 def test_a_compressed_history_is_read_without_proc(check, monkeypatch, tmp_path):
