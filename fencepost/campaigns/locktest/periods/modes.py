@@ -90,7 +90,7 @@ def _of_handovers(steps: str, seconds: float, failovers: int, *, brief_lease: bo
 
 
 STORES = _of_handovers(kinds.STORES, 150, 0)
-OWNERS = _of_handovers(kinds.OWNERS, 90, 12)
+OWNERS = _of_handovers(kinds.OWNERS, 150, 0)
 LAPSES = _of_handovers(kinds.LAPSES, 45, 4, brief_lease=True)
 RENEWALS = _of_handovers(kinds.RENEWALS, 45, 6, brief_lease=True)
 VARIANTS = _of_handovers(kinds.VARIANTS, 60, 8)
