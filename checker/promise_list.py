@@ -7,6 +7,7 @@ an audit, and the cases that an audit adds all follow from those counts.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from enum import Enum
 
 from checker.chance_counts import (
@@ -21,7 +22,7 @@ from checker.chance_counts import (
     FaultCounts,
 )
 from checker.faults.traits import Row, traits
-from checker.promises import Promises
+from checker.promises import EVERYTHING, Promises
 
 _ROWS = {
     NO_FAULT: Row.NO_FAULT,
@@ -119,6 +120,15 @@ def survivals_of(promises: Promises, *, nodes: int, has_leader: bool, has_store:
         yield Promise.CLOCKS
     if has_store:
         yield from store_survivals_of(promises)
+
+
+def unpromised_survivals(promises: Promises, *, is_cluster: bool) -> list[Promise]:
+    """Return the faults of its servers that a lock could promise to survive, but does not."""
+    strongest = replace(promises, survives=EVERYTHING, clock="monotonic", fsync="always")
+    possible, promised = (
+        set(survivals_of(one, nodes=3 if is_cluster else 1, has_leader=True)) for one in (strongest, promises)
+    )
+    return [promise for promise in Promise if promise in possible - promised]
 
 
 def store_survivals_of(promises: Promises) -> Iterator[Promise]:

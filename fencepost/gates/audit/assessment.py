@@ -28,6 +28,7 @@ from fencepost.runs.analysis.result_entry import SuiteRun
 
 #: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.
 PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
+NOT_PROMISED = "Not promised"
 
 
 @dataclass(frozen=True)
@@ -164,6 +165,7 @@ class Assessment:
 
     def summary(self, subject: str) -> Summary:
         rows = [("Scope", scope.extent) for scope in self.scopes]
+        rows += ((NOT_PROMISED, line) for line in self._unpromised())
         rows += (("Open bug", name) for name in self.open_bugs)
         rows += ((bug.fate.capitalize(), bug.describe()) for bug in self.earlier)
         rows += (("Ran less", line) for line in self.shortfalls)
@@ -174,6 +176,14 @@ class Assessment:
         code = subject if is_used else f"no run used {subject}; what ran"
         result = replace(self.result, name=subject)
         return Summary(result, f"{code} {self._outcome()}", extent, lists_children=True, rows=rows, word=self.value)
+
+    def _unpromised(self) -> Iterator[str]:
+        """Yield what each lock need not survive. A default or a server's limit may decide that unknown to the user."""
+        locks = self.promises.locks
+        for name, lock in locks.items():
+            if promises := lock.unpromised(is_cluster=self.table is not None and self.table.has_cluster):
+                topics = ", ".join(promise.topic for promise in promises)
+                yield f"{'a lock' if len(locks) == 1 else name} may be lost in {topics}"
 
     def _outcome(self) -> str:
         if claims := [bug.claim for bug in self.result.all_bugs if not bug.tolerated]:

@@ -7,6 +7,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -16,10 +17,12 @@ from typing import Any
 
 from checker import CATALOG
 from checker.chance_counts import LOST_LOCK, ONE_HOLDER, TOKENS, Chances, FaultCounts, total
-from checker.promise_list import Promise, of_promises
+from checker.promise_list import Promise, of_promises, unpromised_survivals
+from checker.promises import PromiseError, Promises
 from checker.verdict import EXIT_UNKNOWN
 from cluster.plurals import counted
 from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.replays import promise_changes
 from fencepost.results.fault_rows import by_row
 from fencepost.results.lock_test import LockTestResult, State, read_test
 from fencepost.results.stored_results import read_ending, read_results
@@ -71,8 +74,13 @@ class LockPromises:
     chances: Chances = field(default_factory=dict)
     _stored: dict[Promise, Counter[Source]] = field(default_factory=dict)
     _failed: list[Source] = field(default_factory=list)
+    #: The promises by which its runs on servers were judged.
+    _declared: set[Promises] = field(default_factory=set)
 
     def add(self, run: RunFolder) -> None:
+        if run.section("system").get("name") != "files" and (declared := promise_changes.recorded(run)):
+            with contextlib.suppress(PromiseError):  # `audit verify` reports a damaged run
+                self._declared.add(Promises.of(declared))
         if (test := read_test(run.path)) is not None:
             self._add_test(run, test)
             return
@@ -104,6 +112,12 @@ class LockPromises:
 
     def untested(self) -> list[Promise]:
         return [row.promise for row in self.rows() if row.standing is Standing.NOT_TESTED]
+
+    def unpromised(self, *, is_cluster: bool) -> list[Promise]:
+        """Return the faults that have no row, because the lock does not promise to survive them."""
+        listed = of_promises(self.chances)
+        left_out = {one for declared in self._declared for one in unpromised_survivals(declared, is_cluster=is_cluster)}
+        return [promise for promise in Promise if promise in left_out - listed.keys()] if listed else []
 
     def across(self, promise: Promise) -> FaultCounts:
         """Return the counts of the faults that a promise is about. They are empty for a rule."""

@@ -18,7 +18,7 @@ from fencepost.basics import version
 from fencepost.basics.audit_folder import PAGE, SUMS
 from fencepost.basics.command_hints import NAME, command
 from fencepost.basics.run_folder import RunFolder
-from fencepost.gates.audit.assessment import FAILED, PASSED, WARNED, Assessment
+from fencepost.gates.audit.assessment import FAILED, NOT_PROMISED, PASSED, WARNED, Assessment
 from fencepost.gates.audit.fault_table import RULES, FaultTable
 from fencepost.gates.audit.overview import Overview
 from fencepost.gates.suites.comparison import Change, Row
@@ -88,10 +88,12 @@ class Audit:
         summary = self.summary(out)
         published = (bug.folder.resolve().relative_to(out.resolve().parent) for bug in summary.bugs)
         replays = (shlex.join([NAME, *self._replay(folder)]) for folder in published)
+        unpromised = [row for row in summary.rows if row[0] == NOT_PROMISED]  # these belong on the first screen
         summary = replace(
             summary,
             severity=_ADVICE[summary.word],
-            facts=[*summary.facts, ("Adapter", self._adapters())],
+            facts=[*summary.facts, ("Adapter", self._adapters()), *unpromised],
+            rows=[row for row in summary.rows if row not in unpromised],
             tables=self._fault_tables(),
             bugs=list(map(_with_replay, summary.bugs, replays)),
         )

@@ -20,7 +20,7 @@ from fencepost.campaigns.locktest.lock_under_test import subject_of
 from fencepost.campaigns.locktest.planning.request_plan import RequestPlan
 from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.gates.audit import additions
-from fencepost.gates.audit.assessment import PASSED, WARNED, Assessment, AuditedRun
+from fencepost.gates.audit.assessment import NOT_PROMISED, PASSED, WARNED, Assessment, AuditedRun
 from fencepost.gates.audit.fault_table import FaultTable
 from fencepost.gates.audit.promise_table import PromiseTable
 from fencepost.gates.audit.report import Audit
@@ -134,6 +134,31 @@ def test_what_was_not_tested_stands_beside_a_pass_and_opens_the_page(tmp_path):
     for text in ("ab" * 32, f"{audit.ended:%Y-%m-%d}", PASSED, Promise.RELEASE.sentence, "3 chances", "&lt;b&gt;"):
         assert text in first_screen
     assert [row["chances"] for row in assessment.predicate()["promises"]] == [0, 3]
+
+
+@pytest.mark.parametrize(
+    ("declared", "system", "is_cluster", "listed", "topics"),
+    [
+        ({}, "tcp", False, "kills", "clock jumps"),
+        ({}, "tcp", False, "clock-jumps", ""),  # as promised by another of its runs
+        ({}, "files", False, "release", ""),
+        ({}, "tcp", False, "", ""),  # an earlier release listed no promises
+        ({"clock": "monotonic"}, "tcp", False, "kills", ""),
+        ({"clock": "wall", "fsync": "deferred"}, "redis", False, "kills", "clock jumps, power cuts"),
+        ({"clock": "monotonic", "survives": ["restart", "minority"]}, "tcp", True, "kills", "failovers"),
+        ({"clock": "monotonic", "survives": ["restart", "minority", "failover"]}, "tcp", True, "kills", ""),
+    ],
+)
+def test_a_pass_names_the_faults_that_the_lock_need_not_survive(tmp_path, declared, system, is_cluster, listed, topics):
+    run = stored(tmp_path / "a", dict.fromkeys(listed.split(), 1))
+    library = {"name": "lock", "promises": {"survives": ["restart"], **declared}}
+    run.versions.write_text(json.dumps({"library": library, "system": {"name": system}}))
+    table = FaultTable()
+    table.has_cluster = is_cluster
+    audit = Audit(Subject("file", "a.py", None, "ab" * 32), "", Assessment([audited(run)], table), [], None, 0, [])
+    line = f"a lock may be lost in {topics}"
+    assert [text for label, text in audit.summary(tmp_path).rows if label == NOT_PROMISED] == [line] * bool(topics)
+    assert (line in audit.page(tmp_path).partition("</header>")[0]) is bool(topics)
 
 
 @pytest.mark.parametrize(("is_added", "value"), [(True, PASSED), (False, WARNED)])
