@@ -231,9 +231,11 @@ class Executor:
             yield AdapterChecks(service.clients.processes, subject.promises, short_s, (scenario.late_ns or 0) / 1e9)
 
     def _new_folder(self, name: str) -> RunFolder:
+        """Create a run's directory. A number may be taken: `try.2` is both a case and the second run of `try`."""
         name = folder_name(name)
         self._names[name] += 1
-        path = self.folder.cases / (name if self._names[name] == 1 else f"{name}.{self._names[name]}")
+        numbered = (name if number == 1 else f"{name}.{number}" for number in itertools.count(self._names[name]))
+        path = next(path for path in map(self.folder.cases.joinpath, numbered) if not path.exists())
         path.mkdir(parents=True)
         return RunFolder(path)
 
