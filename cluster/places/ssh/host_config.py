@@ -49,6 +49,8 @@ class Host:
     proxy_command: str = ""
     #: The name that was looked up there.
     alias: str = ""
+    #: Its HostKeyAlias, which replaces both address and port in `known_hosts`.
+    host_key_alias: str = ""
 
     @property
     def is_proxied(self) -> bool:

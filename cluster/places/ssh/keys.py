@@ -15,7 +15,7 @@ from paramiko.pkey import UnknownKeyType
 
 from cluster.errors import PlaceError
 from cluster.places.ssh import known_hosts
-from cluster.places.ssh.host_config import Host
+from cluster.places.ssh.host_config import SSH_PORT, Host
 
 SYSTEM_KNOWN_HOSTS = Path("/etc/ssh/ssh_known_hosts")
 
@@ -34,8 +34,10 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
         """Read the host's known keys. Raises PlaceError."""
         self._host = host
         self._accept_new = accept_new
+        name, port = (host.host_key_alias, SSH_PORT) if host.host_key_alias else (host.address, host.port)
+        self._name = known_hosts.entry_name(name, port)
         try:
-            self._known = known_hosts.look_up(host.address, host.port, (host.known_hosts, SYSTEM_KNOWN_HOSTS))
+            self._known = known_hosts.look_up(name, port, (host.known_hosts, SYSTEM_KNOWN_HOSTS))
         except OSError as problem:
             raise PlaceError(f"{problem.filename}: known host keys can't be read: {problem.strerror}") from problem
 
@@ -56,8 +58,7 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
             return
         if self._known.keys:
             raise self._changed(shown)
-        name = known_hosts.entry_name(self._host.address, self._host.port)
-        entry = f"{name} {key.get_name()} {key.get_base64()}"
+        entry = f"{self._name} {key.get_name()} {key.get_base64()}"
         if not self._accept_new:
             why = "is unknown"
             if self._known.authorities:
@@ -73,11 +74,10 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
 
     def _changed(self, shown: bytes) -> PlaceError:
         line = min(self._known.keys, key=lambda line: line.type != _type(shown))
-        name = known_hosts.entry_name(self._host.address, self._host.port)
         return PlaceError(
             f"the host key of {self._host} has changed: expected {fingerprint(line.key)} ({line}), got "
             f"{fingerprint(shown)}. This could be a man-in-the-middle attack. If the host was reinstalled, remove the "
-            f"old key: ssh-keygen -f {line.path} -R '{name}'"
+            f"old key: ssh-keygen -f {line.path} -R '{self._name}'"
         )
 
 

@@ -15,7 +15,6 @@ import subprocess
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 import paramiko
 
@@ -32,6 +31,8 @@ _UNSUPPORTED = ("BindAddress", "BindInterface", "ProxyUseFdpass")
 #: What paramiko may read differently from ssh: conditions, other files, tokens, quotes, and comments after a value.
 _NEEDS_SSH = re.compile(r"""(?i)^(match|include|canonical|proxycommand)|[#%$"'\\]""")
 _DEFAULT_KNOWN_HOSTS = re.compile(r"(?P<file>.*/\.ssh/known_hosts) (?P=file)2")
+#: One host of a ProxyJump. `ssh -G` puts brackets around an IPv4 address too, so this is not a URL.
+_HOP = re.compile(r"(?:ssh://)?(?:(?P<user>.+)@)?(?P<host>\[[^]]+]|[^][:@/]+)(?::(?P<port>\d+))?/?")
 
 Options = dict[str, list[str]]
 
@@ -86,6 +87,7 @@ def _fields(options: Options, alias: str) -> dict[str, Any]:
         "user": tokens["r"],
         "key": next(filter(os.path.isfile, keys), None),
         "known_hosts": known and not _DEFAULT_KNOWN_HOSTS.fullmatch(known) and _path(known.split()[0], tokens),
+        "host_key_alias": first.get("hostkeyalias"),
         "proxy_jump": _expanded(first.get("proxyjump", ""), tokens),
         "proxy_command": _expanded(first.get("proxycommand", ""), tokens),
     }
@@ -134,12 +136,10 @@ def jump_hosts(host: Host) -> list[Host]:
 
 def _jump_host(hop: str, target: Host) -> Host:
     assert target.ssh_config is not None
-    try:
-        named = urlsplit("ssh://" + hop.removeprefix("ssh://"))
-        port = named.port
-    except ValueError as problem:
-        raise PlaceError(f"{target.ssh_config}: ProxyJump {hop} is not [USER@]HOST[:PORT]") from problem
-    alias = named.netloc.rpartition("@")[2].removesuffix(f":{port}").strip("[]")  # `hostname` would lose its case
+    named = _HOP.fullmatch(hop)
+    if named is None or int(named["port"] or SSH_PORT) not in range(1, 2**16):
+        raise PlaceError(f"{target.ssh_config}: ProxyJump {hop} is not [USER@]HOST[:PORT]")
+    alias, user, port = named["host"].strip("[]"), named["user"], int(named["port"] or 0)
     host = Host(alias, getpass.getuser(), "", known_hosts=target.known_hosts)
-    host = replace(host, **settings(target.ssh_config, alias, named.username, port))
-    return replace(host, user=named.username or host.user, port=port or host.port)
+    host = replace(host, **settings(target.ssh_config, alias, user, port))
+    return replace(host, user=user or host.user, port=port or host.port)

@@ -1,8 +1,10 @@
 """Hosts files that name an OpenSSH configuration."""
 
+import paramiko
 import pytest
 
 from cluster.errors import PlaceError
+from cluster.places.ssh.keys import KnownKeys
 from cluster.places.ssh.openssh_config import jump_hosts
 from fencepost.scenario import ScenarioError, hosts_file
 from tests.needed import needs_program
@@ -27,6 +29,32 @@ def test_jump_hosts_have_their_own_settings(tmp_path):
     assert list(map(str, jump_hosts(*load(tmp_path, config)))) == ["all@c", "all@a", "me@b:23"]
     with pytest.raises(PlaceError, match="loop"):
         jump_hosts(*load(tmp_path, "HostName 192.0.2.1\nProxyJump gate\n"))
+
+
+@pytest.mark.parametrize(
+    ("jump", "expected"),
+    [
+        ("192.0.2.9", [("all", "192.0.2.9", 22)]),
+        ("192.0.2.8:23,me@192.0.2.9:24", [("all", "192.0.2.8", 23), ("me", "192.0.2.9", 24)]),
+        ("me@[2001:db8::9]:23", [("me", "2001:db8::9", 23)]),
+        ("ssh://me@a:23,me@example.org@b", [("me", "a", 23), ("me@example.org", "b", 22)]),
+    ],
+)
+def test_a_jump_host_may_be_an_address_or_a_url(tmp_path, jump, expected):
+    (host,) = load(tmp_path, f"Host db\n HostName 192.0.2.1\n ProxyJump {jump}\nHost *\n User all\n")
+    assert [(hop.user, hop.address, hop.port) for hop in jump_hosts(host)] == expected
+
+
+def test_a_host_key_alias_decides_which_key_is_accepted(tmp_path):
+    own, other = paramiko.ECDSAKey.generate(), paramiko.ECDSAKey.generate()
+    entries = {"staging": own, "[192.0.2.1]:23": other}  # another network has the same private address
+    lines = (f"{name} {key.get_name()} {key.get_base64()}\n" for name, key in entries.items())
+    (tmp_path / "known").write_text("".join(lines))
+    (host,) = load(tmp_path, f"HostName 192.0.2.1\nPort 23\nHostKeyAlias staging\nUserKnownHostsFile {tmp_path}/known")
+    policy = KnownKeys(host, accept_new=False)
+    policy.missing_host_key(paramiko.SSHClient(), "", own)
+    with pytest.raises(PlaceError, match=r"has changed.* -R 'staging'"):
+        policy.missing_host_key(paramiko.SSHClient(), "", other)
 
 
 @pytest.mark.parametrize("config", ["Port many", "Host", "BindInterface wg0", "ProxyCommand x %z", "Include {}/config"])
