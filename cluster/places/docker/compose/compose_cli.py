@@ -49,17 +49,32 @@ def resolve(
 ) -> Document:
     """Return the project after Compose has merged and interpolated it. A literal `$` is `$$` in the result."""
     arguments = [*options, *(word for file in files or ["-"] for word in ("-f", file)), "config"]
-    # The Go Compose writes YAML 1.2, in which PyYAML takes strings such as = for other types. The others use PyYAML.
-    if b"Docker Compose version" in _version(command()):
+    if b"Docker Compose version" not in _version(command()):  # only the Go Compose writes JSON
+        return dict(yaml.safe_load(run(arguments, document, environment)))
+    try:
         return readable(json.loads(run([*arguments, "--format", "json"], document, environment)))
-    return dict(yaml.safe_load(run(arguments, document, environment)))
+    except PlaceError as problem:
+        if "MarshalJSON" not in str(problem):
+            raise
+    # Compose cannot write some valid settings as JSON, such as a key file in `build.ssh`.
+    return readable(yaml.load(run(arguments, document, environment), _GoYamlLoader))
+
+
+class _GoYamlLoader(yaml.SafeLoader):
+    """Reads the YAML 1.2 of the Go Compose, in which the plain scalars = and << are strings."""
+
+
+for _tag in ("value", "merge"):
+    _GoYamlLoader.add_constructor(f"tag:yaml.org,2002:{_tag}", lambda _, node: node.value)
 
 
 def readable(project: Document) -> Document:
-    """Return Compose's JSON with those settings repaired that Compose itself would not read back."""
+    """Return Compose's output with those settings repaired that Compose itself would not read back."""
     for service in (project.get("services") or {}).values():
         for limits in (service.get("ulimits", {}), service.get("build", {}).get("ulimits", {})):
             limits |= {name: {"soft": 0, "hard": 0} | one for name, one in limits.items() if isinstance(one, dict)}
+        if isinstance(keys := service.get("build", {}).get("ssh"), list):
+            keys[:] = [key.replace(": ", "=", 1) for key in keys]
         for devices in service.get("blkio_config", {}).values():
             if isinstance(devices, list):
                 devices[:] = [{key.lower(): value for key, value in device.items()} for device in devices]
