@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.code_identity import without_aliases
+from cluster.code_identity import Subject, without_aliases
 from fencepost.basics.run_folder import RunFolder
 from fencepost.results.entries import bug_entry
 from fencepost.runs.provenance import containers
+from fencepost.scenario import program_adapter_file
 
 _OF_SERVERS = ("image", "server")
 
@@ -22,9 +23,9 @@ def tested(folder: RunFolder) -> str:
 
 def beside(named: str, folder: RunFolder) -> str:
     """Return the client's package and the server in parentheses, as far as `named` lacks their versions."""
-    parts = without_aliases(folder.components())
-    client = [part for part in parts if part.kind not in _OF_SERVERS and part.version][:1]
-    server = [part for part in parts if part.kind in _OF_SERVERS and has_server(folder)][:1]
+    clients, servers = _sides(folder)
+    client = [part for part in clients if part.version][:1]
+    server = servers[:1] if has_server(folder) else []
     roles = [*(("client", part) for part in client), *(("server", part) for part in server)]
     missing = [f"{role}: {part.release}" for role, part in roles if part.release not in named]
     return f" ({', '.join(missing)})" if missing else ""
@@ -39,7 +40,7 @@ def in_title(folder: RunFolder, at_fault: str) -> str:
     if subject is None or not client or not server:
         return client or server
     is_shipped = subject.kind == "file" and folder.section("library").get("shipped")
-    is_of_server = at_fault == bug_entry.SERVER if at_fault else subject.kind in _OF_SERVERS or is_shipped
+    is_of_server = at_fault == bug_entry.SERVER if at_fault else _is_of_server(subject, folder) or is_shipped
     return f"{server}, through {client}" if is_of_server else f"{client}, on {server}"
 
 
@@ -51,11 +52,29 @@ def _names(folder: RunFolder, *, with_revision: bool) -> tuple[str, str]:
     named = subject.label if with_revision else subject.release
     if not library:
         return "", named
-    adapter, parts = str(library.get("name")), without_aliases(folder.components())
-    if subject.kind in _OF_SERVERS:
-        package = next((part.release for part in parts if part.kind == "package"), None)
+    adapter, (clients, servers) = str(library.get("name")), _sides(folder)
+    if _is_of_server(subject, folder):
+        package = next((part.release for part in clients if part.kind in ("package", "program")), None)
         return f"{adapter} with {package}" if package else adapter, named * has_server(folder)
     if subject.kind == "package" and library.get("shipped") is False:
         named = f"{adapter} with {named}"  # the package may only be the driver of the user's own lock
-    servers = (part.release for part in parts if part.kind in _OF_SERVERS)
-    return named, next(servers, str(folder.section("system").get("version") or "")) if has_server(folder) else ""
+    server = servers[0].release if servers else str(folder.section("system").get("version") or "")
+    return named, server * has_server(folder)
+
+
+def _sides(folder: RunFolder) -> tuple[list[Subject], list[Subject]]:
+    """Return the components of the client, and those of the server."""
+    parts = without_aliases(folder.components())
+    servers = [part for part in parts if _is_of_server(part, folder)]
+    return [part for part in parts if part not in servers], servers
+
+
+def _is_of_server(part: Subject, folder: RunFolder) -> bool:
+    """Return whether a component is the server's. A program is the user's build of it, or a YAML adapter's client."""
+    if part.kind != "program":
+        return part.kind in _OF_SERVERS
+    if not str(folder.section("library").get("adapter")).lower().endswith(program_adapter_file.SUFFIXES):
+        return True
+    programs = [one for one in folder.components() if one.kind == "program"]
+    reported = folder.section("system").get("version")
+    return len(programs) > 1 and part == next((one for one in programs if reported in (one.version, one.release)), None)

@@ -13,6 +13,7 @@ from checker.verdict import linked_clients, name_fault
 from cluster.wire.log import Record
 from fencepost.results.diagnosis.clusters.cluster import Cluster
 from fencepost.results.diagnosis.exchanges import Exchanges
+from fencepost.results.entries import log_lines
 from fencepost.scenario import story_order
 from workloads.step_results import ERROR, GRANTED
 
@@ -93,5 +94,6 @@ def _result(step: Mapping[str, Any], call: Event | None) -> str:
     if call is not None and result == GRANTED and (token := (call.value or {}).get("token")) is not None:
         result = f"{result}, token {token}"
     elif call is not None and result == ERROR:
-        result = f"{result}: {' '.join((call.error or 'no answer').split())[:ERROR_CHARACTERS_MAX]}"
+        error = " ".join((call.error or "no answer").split())
+        result = f"{result}: {log_lines.shortened(error, ERROR_CHARACTERS_MAX)}"
     return f"{result}  <- wrong" if "wrong" in step else result

@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -15,7 +16,7 @@ from fencepost.results.diagnosis.clusters import wording
 from fencepost.results.diagnosis.clusters.cluster import Cluster
 from fencepost.results.diagnosis.conclusions import conclude
 from fencepost.results.entries import phrases, run_entries
-from fencepost.results.entries.bug_entry import BugEntry
+from fencepost.results.entries.bug_entry import SERVER, BugEntry
 from fencepost.results.entries.descriptions import Recorded, describe
 from fencepost.results.entries.history_view import HistoryView
 from fencepost.runs.analysis import software, step_table
@@ -143,3 +144,32 @@ def test_the_server_is_named_beside_the_client_unless_it_only_provides_files(tmp
     (folder := RunFolder(tmp_path)).versions.write_text(json.dumps(versions))
     for text in (software.tested(folder), software.in_title(folder, ""), software.beside("mine", folder)):
         assert ("driver 1.1.0rc1" in text, "srv 2.0.3" in text) == (True, system != "files")
+
+
+OWN_SERVER = {"kind": "program", "name": "srv", "version": "2.0.3"}
+CLIENT_PROGRAM = {"kind": "program", "name": "cli", "version": "1.1"}
+
+
+@pytest.mark.parametrize(
+    ("adapter", "parts", "client"),
+    [
+        ("mine:Mine", [OWN_SERVER], "mine"),
+        ("mine.yaml", [OWN_SERVER, CLIENT_PROGRAM], "mine with cli 1.1"),
+        ("mine.yaml", [CLIENT_PROGRAM, OWN_SERVER], "cli 1.1"),
+        ("mine.yaml", [CLIENT_PROGRAM, {"kind": "server", "name": "srv", "version": "srv 2.0.3"}], "cli 1.1"),
+    ],
+)
+def test_a_server_s_own_program_is_not_taken_for_the_client(tmp_path, adapter, parts, client):
+    sections = {"library": {"name": "mine", "adapter": adapter}, "system": {"name": "srv", "version": "srv 2.0.3"}}
+    (folder := RunFolder(tmp_path)).versions.write_text(
+        json.dumps({"subject": parts[0], "components": parts} | sections)
+    )
+    assert software.tested(folder) == f"{client} on srv 2.0.3"
+    assert software.in_title(folder, SERVER) == f"srv 2.0.3, through {client}"
+    assert software.beside("mine on srv 2.0.3", folder) == " (client: cli 1.1)" * (CLIENT_PROGRAM in parts)
+
+
+def test_a_step_s_long_error_is_cut_between_words():
+    call = SimpleNamespace(error="raised ConnectionError: /acquire answered 503")
+    shown = step_table._result({"client": 0, "do": "acquire", "result": "error"}, call)
+    assert shown == "error: raised ConnectionError: /acquire ..."
