@@ -149,6 +149,14 @@ def test_a_race_gets_enough_rounds():
     assert 0.9**story.rounds < 0.05
 
 
+@pytest.mark.parametrize("faults", [(), (POWER,)])
+def test_the_last_release_is_retried_if_a_fault_may_have_closed_its_connection(tmp_path, faults):
+    base = scenario(tmp_path, "grant-before-commit", "")
+    outline = replace(OUTLINE, calls=(TWO_GRANTS[0], replace(TWO_GRANTS[1], key="b")), faults=faults)
+    release = retold(outline, base, 1, releases=True).workload.steps[-1]
+    assert (release.do, release.retry_ns) == ("release", base.recovery_ns if faults else 0)
+
+
 def test_without_its_failover_the_old_leader_takes_the_part_of_the_new_one():
     outline = OUTLINE.without([POWER])
     assert (outline.elections, outline.faults[0].targets, outline.calls[1].node) == (FAILOVER[:1], ("n1",), "n1")

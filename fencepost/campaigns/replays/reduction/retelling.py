@@ -315,7 +315,9 @@ class _Story:
                 continue  # a correct lock need not grant it
             if outline.decisive and call in outline.outlived_by(outline.decisive) and leases_end(self._base):
                 continue
-            self.steps.append(Step(0, acquire.client, "release", acquire.key, grant=acquire.id, after=(*self._after,)))
+            release = Step(0, acquire.client, "release", acquire.key, grant=acquire.id, after=(*self._after,))
+            # A fault may have closed the holder's connection, and a run whose releases all raise cannot pass.
+            self.steps.append(replace(release, retry_ns=self._base.recovery_ns) if outline.faults else release)
 
     # ---- other writes
 
