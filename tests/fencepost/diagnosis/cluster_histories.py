@@ -36,8 +36,8 @@ def denied(at_s, client):
     return call(at_s, client, "release", "fail not-held")
 
 
-def history(*parts):
-    lines = [(0, 'nemesis phase {"name": "main", "nodes": 3, "clients": 4}')]
+def history(*parts, **phase):
+    lines = [(0, f"nemesis phase {json.dumps({'name': 'main', 'nodes': 3, 'clients': 4} | phase)}")]
     for part in parts:
         lines += part if isinstance(part, list) else [part]
     return History.of(script.events("\n".join(f"@ {at_s}\n{line}" for at_s, line in sorted(lines))))

@@ -16,8 +16,8 @@ from fencepost.results.diagnosis.clusters.cluster import Cluster, shifts_clock
 
 
 def may_end_lease(cluster: Cluster, grant: Operation, answer: Operation) -> bool:
-    """Return whether the clocks of any nodes can have ended a grant before an answer."""
-    return _ends_lease(cluster, grant, answer, product(cluster.nodes, cluster.nodes))
+    """Return whether the clocks of any nodes, or of their store, can have ended a grant before an answer."""
+    return _ends_lease(cluster, grant, answer, [*product(cluster.nodes, cluster.nodes), *_of_stores(cluster)])
 
 
 def may_end_lease_at_server(cluster: Cluster, grant: Operation, answer: Operation) -> bool:
@@ -26,7 +26,12 @@ def may_end_lease_at_server(cluster: Cluster, grant: Operation, answer: Operatio
         pairs = set(product(cluster.possible_servers(grant), cluster.possible_servers(answer)))
     else:  # any node may lead, or each may decide the calls that it gets
         pairs = {(grant.node or "", answer.node or ""), *((node, node) for node in cluster.nodes)}
-    return _ends_lease(cluster, grant, answer, pairs)
+    return _ends_lease(cluster, grant, answer, [*pairs, *_of_stores(cluster)])
+
+
+def _of_stores(cluster: Cluster) -> list[tuple[str, str]]:
+    """Return the pairs in which a store stamps a lease and reads it. It does so whichever node serves the call."""
+    return [(member, member) for fault in cluster.faults for member in cluster.store_members(fault)]
 
 
 def _ends_lease(cluster: Cluster, grant: Operation, answer: Operation, pairs: Iterable[tuple[str, str]]) -> bool:

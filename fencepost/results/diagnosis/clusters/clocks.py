@@ -13,6 +13,7 @@ from fencepost.results.diagnosis.clusters.incident import Incident
 
 DOCS = "mistakes#a-lease-on-the-wall-clock"
 ONLY_FAULT = "the lease followed a node's wall clock, whose shift was the nodes' only fault until then"
+ONLY_FAULT_OF_STORE = "the lease followed the store's wall clock, whose shift was the only fault until then"
 FIX = "measure leases on a monotonic clock, or declare the promise clock: wall"
 
 
@@ -29,12 +30,13 @@ def lease_ended_early(incident: Incident) -> Diagnosis | None:
         found = replace(found, name="lease ended early", summary=summary)
     if any(cluster.timeline.details.get(fault.id, {}).get("clock") != "wall" for fault in shifts):
         return found
+    of_store = cluster.hits_only_stores(shifts)
     if incident.needs_its_faults:
-        return replace(
-            found, cause="the lease followed a node's wall clock: it held without the shift", fix=FIX, docs=DOCS
-        )
+        whose = "the store's" if of_store else "a node's"
+        cause = f"the lease followed {whose} wall clock: it held without the shift"
+        return replace(found, cause=cause, fix=FIX, docs=DOCS)
     if faults == shifts and _follows_clock(incident, grant, wrong):
-        return replace(found, cause=ONLY_FAULT, fix=FIX, docs=DOCS)
+        return replace(found, cause=ONLY_FAULT_OF_STORE if of_store else ONLY_FAULT, fix=FIX, docs=DOCS)
     return found
 
 

@@ -260,6 +260,13 @@ class Cluster:
         over = (fault for fault in faults if restarts(fault) and (fault.healing or OPEN) < before)
         return {node for fault in over for node in fault.targets} & self.nodes
 
+    def store_members(self, fault: Fault) -> set[str]:
+        """Return those of a fault's targets that belong to a store of the nodes."""
+        return {member for store in self.timeline.stores(fault) for member in store}.intersection(fault.targets)
+
+    def hits_only_stores(self, faults: Collection[Fault]) -> bool:
+        return all(fault.targets and self.store_members(fault) == set(fault.targets) for fault in faults)
+
     def was_damaged(self, before: int) -> bool:
         """Return whether files were damaged before a position. That can take a write from a node that had stored it."""
         return any(traits(fault.kind).group == "files" for fault in self.between(0, before))

@@ -118,7 +118,7 @@ def forgotten_grant(incident: Incident) -> Diagnosis | None:
         return found
     if cluster.all_restarted(incident.faults) and _has_lease(incident) and not controls.outlived(incident, suspects):
         fix = "a confirmed grant must survive a restart: on disk, and in force until its lease ends"
-        return replace(found, cause="the lock was missing after the restart of all nodes", fix=fix)
+        return replace(found, cause=f"the lock was missing after {wording.RESTART_OF_ALL}", fix=fix)
     return found
 
 

@@ -10,6 +10,7 @@ from fencepost.results.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.results.diagnosis.clusters.incident import Incident, is_grant, is_refusal
 from fencepost.results.diagnosis.clusters.lost_writes import UNREPLICATED
 
+NAME = "served without a majority"
 _WRITES = ("acquire", "release", "renew")
 
 
@@ -30,7 +31,7 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
         did = f"confirmed {who}'s {wording.noun(call.f)}"
     fix = "answer only after a majority has confirmed that the node's state is current"
     return Diagnosis(
-        "served without a majority",
+        NAME,
         f"{cluster.named(node)} {did} while it was cut off",
         wording.when(faults, cluster),
         cause=f"{cluster.named(node)} gave a definite answer, although it could reach no majority",

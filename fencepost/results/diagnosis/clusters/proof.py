@@ -36,7 +36,7 @@ def of_reply(found: Diagnosis, incident: Incident, replies: Sequence[Record]) ->
     node, what = cluster.named(node), f"{wording.client(call, cluster)}'s {wording.noun(call.f)}"
     return replace(
         found,
-        heading="success without a majority",
+        heading="success in a partition" if cluster.timeline.has_store else "success without a majority",
         summary=f"{what} reported success while {node} was cut off",
         cause=f"either {node} confirmed it alone, or the client took an error for a success; no reply was recorded",
         fix="",

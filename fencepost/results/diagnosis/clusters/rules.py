@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from checker import Finding, History, Promises
 from checker.claims import log_messages
+from checker.faults.traits import Unsynced, traits
 from cluster.wire.log import Record
 from fencepost.results.diagnosis.clusters import (
     clocks,
@@ -32,6 +33,7 @@ from fencepost.results.diagnosis.clusters import (
     proof,
     renewals,
     replicas,
+    stores,
     tokens,
     wording,
 )
@@ -86,7 +88,7 @@ def diagnose(
     found = next(filter(None, (rule(incident) for rule in RULES)), None)
     if found is None:
         return None
-    found = proof.of_loss(found, incident)
+    found = proof.of_loss(stores.corrected(found, incident), incident)
     if replies is not None:
         found = proof.of_reply(found, incident, replies)
     if not incident.needs_its_faults:
@@ -94,6 +96,8 @@ def diagnose(
     if len(cluster.story_faults) > 1:  # a rule names only those after the last right answer
         found = replace(found, when=wording.when(cluster.story_faults, cluster))
     if experiment.needs_unsynced_data(cluster.faults):
+        if cluster.hits_only_stores([one for one in cluster.faults if traits(one.kind).unsynced is Unsynced.LOST]):
+            return stores.unsynced(found)
         cause = "a node depended on data that was not synced when its power failed; a kill is not enough"
         fix = "a node must restart with all that it confirmed, even if unsynced writes are lost or torn"
         return replace(found, cause=cause, fix=fix, docs="")

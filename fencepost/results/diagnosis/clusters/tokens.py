@@ -33,7 +33,7 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
         f"{cluster.named(wording.wrong_server(agreed, wrong, cluster))} granted token {wrong.token} {again}",
         wording.when(faults, cluster),
         calls=(agreed.index, highest.index, repeated.index, wrong.index),
-        cause="the tokens began again after the restart of all nodes" * began_again,
+        cause=f"the tokens began again after {wording.RESTART_OF_ALL}" * began_again,
         fix="after a restart, the counter must continue above every token that was granted" * began_again,
         docs="mistakes#a-lost-token-counter" * began_again,
         origin=repeated.index,

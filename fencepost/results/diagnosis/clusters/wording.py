@@ -17,6 +17,8 @@ FAULTS_MAX = 3
 
 #: Stands for a node that the run does not show.
 THE_CLUSTER = "the cluster"
+#: The end of each cause that blames this restart.
+RESTART_OF_ALL = "the restart of all nodes"
 
 #: By whether a verb is in the past tense, and whether its subject is plural.
 _TO_BE = {(False, False): "is", (False, True): "are", (True, False): "was", (True, True): "were"}

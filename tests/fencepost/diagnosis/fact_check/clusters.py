@@ -288,6 +288,10 @@ CLAUSES = {
     "the (?:lock was missing|tokens began again) after the restart of all nodes": lambda run: (
         sum(bool(_restarts(run, node)) for node in run.names) == run.size
     ),
+    "the (?:lock was missing|tokens began again) after the restart of the store {nodes} and of all nodes": (
+        lambda run, store: all(_restarts(run, node) for node in run.names) and run.nodes_in(store)
+    ),
+    "the lease followed the store's wall clock, whose shift was the only fault until then": _only_clocks,
     # Elections and outages
     "{node} took over( after its restart)?": _took_over,
     "the new leader answered without (?:it|a write that the old one had confirmed)": _leader_changed,
