@@ -34,6 +34,17 @@ TRAFFIC_BUDGET_S = 3.0
 TRAFFIC_POLL_S = 0.02
 
 
+def traffic_budget_s(fault: Fault) -> float:
+    """Return how long a fault's links may stay silent before it is skipped, in seconds.
+
+    A node may talk to its store only to renew a session, as Patroni does every 10 s. So such a fault waits for as long
+    as it is meant to last, within the nemesis's limit for any injection. With `until`, that length is not known.
+    """
+    spec = fault.explicit
+    may_be_sparse = "stores" in fault.detail and not spec.until
+    return max(TRAFFIC_BUDGET_S, spec.for_ns / 1e9) if may_be_sparse else TRAFFIC_BUDGET_S
+
+
 def _capable(place: Place) -> ShapesLinks:
     assert isinstance(place, ShapesLinks), "this place does not support the fault"
     return place
@@ -125,7 +136,7 @@ class ShapedLinks:
         before = await self._measure(links, effect)
         await self._shapings.add(fault.id, links, _shaping(fault.explicit))
         step_signals.applied()  # a script may have to cause the traffic that is the evidence
-        grown = await self._grown(before, effect)
+        grown = await self._grown(before, effect, traffic_budget_s(fault))
         shown = sorted(grown.items())[:3]
         return "; ".join(f"{counted(count, what)} {became} on {listing([link])}" for link, count in shown)
 
@@ -149,22 +160,22 @@ class ShapedLinks:
         counts = await asyncio.gather(*map(_capable(self._place).link_counts, links))
         return {link: effect(count) for link, count in zip(links, counts, strict=True)}
 
-    async def _grown(self, before: dict[Link, int], effect: Callable[[LinkCounts], int]) -> dict[Link, int]:
+    async def _grown(
+        self, before: dict[Link, int], effect: Callable[[LinkCounts], int], budget_s: float
+    ) -> dict[Link, int]:
         """Wait until a counter increases on any link, and return the increase per link. Raises Skipped on timeout.
 
         `effect` selects the counter, and `before` has its earlier value for each link.
         """
         clock = asyncio.get_running_loop().time
-        deadline = clock() + TRAFFIC_BUDGET_S
+        deadline = clock() + budget_s
         while True:
             after = await self._measure(before, effect)
             grown = {link: after[link] - count for link, count in before.items() if after[link] > count}
             if grown:
                 return grown
             if clock() > deadline:
-                raise Skipped(
-                    f"no traffic was affected on {counted(len(before), 'link')} within {TRAFFIC_BUDGET_S:g} s"
-                )
+                raise Skipped(f"no traffic was affected on {counted(len(before), 'link')} within {budget_s:g} s")
             await asyncio.sleep(TRAFFIC_POLL_S)
 
     async def undo(self, fault: Fault) -> None:

@@ -1,5 +1,6 @@
 """What a fault reaches of the services beside the nodes, and what it tells the checker."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -8,6 +9,7 @@ from cluster.container_spec import Role, Tier
 from cluster.places.base import ProcessState
 from nemesis import schedule
 from nemesis.exit_watcher import ExitWatcher
+from nemesis.faults import link_shaping
 from nemesis.faults.clocks import EXACT
 from nemesis.faults.registry import built_in
 from nemesis.spec import FaultSpec
@@ -61,6 +63,13 @@ async def test_links_are_an_outage_if_every_node_may_feel_them(links, outage):
 @pytest.mark.parametrize(("target", "outage"), [("n1", False), ("e1", False), ("db", True)])
 async def test_all_links_of_a_minority_are_no_outage(target, outage):
     assert (await prepared("stall", target=(target,))).detail["outage"] is outage
+
+
+@pytest.mark.parametrize(("peer", "until", "waits"), [("e1", (), True), ("n2", (), False), ("e1", ("step",), False)])
+async def test_a_silent_link_to_a_store_has_the_whole_fault_to_show_traffic(peer, until, waits):
+    fault = await prepared("stall", cuts=(("n1", peer),))
+    fault = replace(fault, explicit=replace(fault.explicit, for_ns=600 * 10**9, until=until))
+    assert link_shaping.traffic_budget_s(fault) == (600 if waits else link_shaping.TRAFFIC_BUDGET_S)
 
 
 @pytest.mark.parametrize(("target", "stores"), [("e1", [list(MEMBERS)]), ("pool", None), ("ui", None)])
