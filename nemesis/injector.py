@@ -48,6 +48,17 @@ class Fault:
     breaks: tuple[str, ...] = ()
 
 
+def evidence_budget_s(fault: Fault, usual_s: float) -> float:
+    """Return how long a fault's links or disks may stay idle before it is skipped, in seconds.
+
+    The nodes may use their store only to renew a session, as Patroni does every 10 s. So a store's fault waits for as
+    long as it is meant to last, within the nemesis's limit for any injection. With `until`, that length is not known.
+    """
+    spec = fault.explicit
+    may_be_sparse = "stores" in fault.detail and not spec.until
+    return max(usual_s, spec.for_ns / 1e9) if may_be_sparse else usual_s
+
+
 class FaultInjector(Protocol):
     kind: str
 

@@ -22,7 +22,7 @@ from cluster.plurals import counted
 from nemesis import step_signals
 from nemesis.faults.power_cuts import require_data_on_disks, store_hint
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
-from nemesis.injector import Fault, Inapplicable, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped, evidence_budget_s
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL, FAILING_DISKS
 from nemesis.schedule import PlannedFault
 
@@ -108,7 +108,7 @@ class Disks(ProcessFaults):
 
     async def _writes(self, node: str) -> bool:
         try:
-            await self._await_report(node, lambda report: report.hits > 0)
+            await self._await_report(node, lambda report: report.hits > 0, WRITE_BUDGET_S)
         except Skipped:
             return False
         return True
@@ -157,21 +157,23 @@ class Disks(ProcessFaults):
     async def _break(self, fault: Fault, node: str) -> str:
         await _capable(self._place).break_disk(node, MODES[self.kind])
         step_signals.applied()  # a script may have to cause the write that is the evidence
-        report = await self._await_report(node, lambda report: report.hits > 0)
+        report = await self._await_report(
+            node, lambda report: report.hits > 0, evidence_budget_s(fault, WRITE_BUDGET_S)
+        )
         if self.kind == DISK_STALL:
             return f"a disk write on {node} is stalled"
         self._holds.take(node, fault)
         return f"{counted(report.hits, 'disk write')} on {node} failed; {await self._end_of(node)}"
 
-    async def _await_report(self, node: str, shown: Callable[[DiskReport], bool]) -> DiskReport:
+    async def _await_report(self, node: str, shown: Callable[[DiskReport], bool], budget_s: float) -> DiskReport:
         clock = asyncio.get_running_loop().time
-        deadline = clock() + WRITE_BUDGET_S
+        deadline = clock() + budget_s
         while clock() < deadline:
             report = await _capable(self._place).disk_report(node)
             if shown(report):
                 return report
             await asyncio.sleep(WRITE_POLL_S)
-        raise Inapplicable(f"{node} wrote nothing within {WRITE_BUDGET_S:g} s")
+        raise Inapplicable(f"{node} wrote nothing within {budget_s:g} s")
 
     async def _end_of(self, node: str) -> str:
         clock = asyncio.get_running_loop().time

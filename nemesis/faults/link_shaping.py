@@ -24,7 +24,7 @@ from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_probes import PASS_TIMEOUT_S, Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
-from nemesis.injector import Fault, Inapplicable, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped, evidence_budget_s
 from nemesis.kinds import RESET
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
@@ -32,17 +32,6 @@ from nemesis.spec import FaultSpec
 #: Nodes exchange several messages a second, so a link that is silent for this long is unused.
 TRAFFIC_BUDGET_S = 3.0
 TRAFFIC_POLL_S = 0.02
-
-
-def traffic_budget_s(fault: Fault) -> float:
-    """Return how long a fault's links may stay silent before it is skipped, in seconds.
-
-    A node may talk to its store only to renew a session, as Patroni does every 10 s. So such a fault waits for as long
-    as it is meant to last, within the nemesis's limit for any injection. With `until`, that length is not known.
-    """
-    spec = fault.explicit
-    may_be_sparse = "stores" in fault.detail and not spec.until
-    return max(TRAFFIC_BUDGET_S, spec.for_ns / 1e9) if may_be_sparse else TRAFFIC_BUDGET_S
 
 
 def _capable(place: Place) -> ShapesLinks:
@@ -136,7 +125,7 @@ class ShapedLinks:
         before = await self._measure(links, effect)
         await self._shapings.add(fault.id, links, _shaping(fault.explicit))
         step_signals.applied()  # a script may have to cause the traffic that is the evidence
-        grown = await self._grown(before, effect, traffic_budget_s(fault))
+        grown = await self._grown(before, effect, evidence_budget_s(fault, TRAFFIC_BUDGET_S))
         shown = sorted(grown.items())[:3]
         return "; ".join(f"{counted(count, what)} {became} on {listing([link])}" for link, count in shown)
 

@@ -9,9 +9,9 @@ from cluster.container_spec import Role, Tier
 from cluster.places.base import ProcessState
 from nemesis import schedule
 from nemesis.exit_watcher import ExitWatcher
-from nemesis.faults import link_shaping
 from nemesis.faults.clocks import EXACT
 from nemesis.faults.registry import built_in
+from nemesis.injector import evidence_budget_s
 from nemesis.spec import FaultSpec
 from tests.nemesis.dead_place import Dead
 
@@ -65,11 +65,12 @@ async def test_all_links_of_a_minority_are_no_outage(target, outage):
     assert (await prepared("stall", target=(target,))).detail["outage"] is outage
 
 
-@pytest.mark.parametrize(("peer", "until", "waits"), [("e1", (), True), ("n2", (), False), ("e1", ("step",), False)])
-async def test_a_silent_link_to_a_store_has_the_whole_fault_to_show_traffic(peer, until, waits):
-    fault = await prepared("stall", cuts=(("n1", peer),))
-    fault = replace(fault, explicit=replace(fault.explicit, for_ns=600 * 10**9, until=until))
-    assert link_shaping.traffic_budget_s(fault) == (600 if waits else link_shaping.TRAFFIC_BUDGET_S)
+@pytest.mark.parametrize("kind", ["stall", "disk-stall"])
+@pytest.mark.parametrize(("hit", "until", "budget_s"), [("e1", (), 12), ("n2", (), 3), ("e1", ("step",), 3)])
+async def test_an_idle_store_has_the_whole_fault_to_show_its_effect(kind, hit, until, budget_s):
+    fault = await (prepared(kind, cuts=(("n1", hit),)) if kind == "stall" else prepared(kind, target=(hit,)))
+    fault = replace(fault, explicit=replace(fault.explicit, for_ns=12 * 10**9, until=until))
+    assert evidence_budget_s(fault, 3) == budget_s
 
 
 @pytest.mark.parametrize(("target", "stores"), [("e1", [list(MEMBERS)]), ("pool", None), ("ui", None)])
