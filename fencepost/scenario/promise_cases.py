@@ -44,8 +44,8 @@ CASES: Mapping[Promise, tuple[str, ...]] = {
     ),
 }
 #: The basic checks correct a wrong declaration, on which all cases depend. No count of chances shows a race, a short
-#: lease or wait that is off by half, a deadline that a restart has changed, or a loss that a node's cache hides.
-#: An upgrade is planned only if the user has named a previous release.
+#: lease or wait that is off by half, a deadline that a restart has changed, a released token that it has forgotten,
+#: or a loss that a node's cache hides. An upgrade is planned only if the user has named a previous release.
 ALWAYS = (
     "basic-checks",
     "contend-free",
@@ -53,6 +53,7 @@ ALWAYS = (
     "long-lease",
     "wait-11s",
     "server-restart-lease",
+    "server-restart-tokens",
     "cluster.slow.leader",
     "cluster.upgrade",
     "cluster.store-crash.*",

@@ -103,8 +103,8 @@ def blocks() -> Iterator[str]:
             confirmation = contention_cases.many_calls(locks[0])
             rows.append((confirmation.name, f"{confirmation.title} (only to confirm a hang)"))
         if module is server_cases:
-            restart = server_cases.lease_across_restart(locks[0])
-            rows.append((restart.name, f"{restart.title} (on your own server)"))
+            restarts = server_cases.lease_across_restart(locks[0]), server_cases.tokens_across_restart(locks[0])
+            rows += ((restart.name, f"{restart.title} (on your own server)") for restart in restarts)
             power = server_cases.power_cut(locks[0])
             rows.append((power.name, f"{power.title} (on your own server, or in an audit)"))
         yield from _section(f"## {title}", rows)

@@ -60,6 +60,8 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
     yield _old_client_first(subject)
     if base.is_deployed and subject.promises.lease == "ends":
         yield lease_across_restart(subject)
+    if base.is_deployed and subject.promises.tokens != "none":
+        yield tokens_across_restart(subject)
 
     if Capability.TURN_WALL_CLOCKS in fault_plan.capabilities(base):
         script = holding(subject, LEASE_S)
@@ -84,6 +86,25 @@ def lease_across_restart(subject: LockUnderTest) -> Case:
     _compete(script, OWN, retry_s=script.expiry_s + STUCK_S)
     title = "the server is killed and restarted, and a lease then runs out"
     return script.case("server-restart-lease", RESTART, title, nodes=subject.base.nodes, event="server-restart")
+
+
+def tokens_across_restart(subject: LockUnderTest) -> Case:
+    """Return the case for a server that recovers its tokens from the locks that are held.
+
+    In the other restarts, a held lock has the highest token, so such a server resumes at the right one.
+    """
+    script = holding(subject)
+    script.timeout_s += LEASE_S
+    script.release(OWN)
+    script.hold("second", VICTIM, "the tested client")
+    script.release("second")
+    script.fault("restart", KILL, "all", for_s=0.5)
+    script.join("restart" + HEALED)
+    script.hold("next", RIVAL, "the next client", retry_s=RECONNECT_S + script.expiry_s)
+    script.release("next")
+    script.refill()
+    title = "the server is killed and restarted after the lock with the highest token was released"
+    return script.case("server-restart-tokens", RESTART, title, nodes=subject.base.nodes, event="server-restart")
 
 
 def power_cut(subject: LockUnderTest) -> Case:
