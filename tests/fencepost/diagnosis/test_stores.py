@@ -35,6 +35,13 @@ def test_a_refusal_from_a_cache_does_not_clear_the_store():
     assert (found.when, "store db" in found.cause) == ("db was killed; n1, n2 and n3 were killed", True)
 
 
+def test_the_crash_of_the_store_is_named_although_no_cause_is_known():
+    refusal = call(6, 3, "acquire lease_ms=60000", "fail held")
+    other = grant(1.5, 3, key="other"), call(11, 2, "acquire lease_ms=60000", "fail held", key="other")
+    found = diagnosed(grant(1, 1), of_store("kill", 4, 5), refusal, RELOAD, *other, grant(12, 2))
+    assert (found.when, found.cause) == ("db was killed; n1, n2 and n3 were killed", "")
+
+
 def test_a_store_that_crashed_is_blamed_for_tokens_that_begin_again():
     found = diagnosed(grant(1, 1, 7), of_store("kill", 4, 5), RELOAD, grant(70, 2, 1), claim="fencing")
     assert found.cause == "the tokens began again after the restart of the store db and of all nodes"

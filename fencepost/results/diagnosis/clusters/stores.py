@@ -40,16 +40,17 @@ def _without_majorities(found: Diagnosis) -> Diagnosis:
 
 
 def _after_crash(found: Diagnosis, incident: Incident) -> Diagnosis:
-    """Name the store beside a restart of the nodes that is blamed, if it has restarted since the lost write."""
+    """Name the store if it has restarted since the lost write, also beside a restart of the nodes that is blamed."""
     cluster, write, wrong = incident.cluster, incident.write, incident.wrong
-    if write is None or wrong is None or not found.cause.endswith(wording.RESTART_OF_ALL):
+    if write is None or wrong is None:
         return found
     # Not since the last right answer, which may have come from a node's cache.
-    crashes = list(filter(restarts, cluster.between(write.index, wrong.end)))
-    crashed = {member for fault in crashes for member in cluster.store_members(fault)}
-    if not crashed:
+    crashes = [one for one in cluster.between(write.index, wrong.end) if restarts(one) and cluster.store_members(one)]
+    if found.when and any(fault not in incident.faults for fault in crashes):
+        faults = [fault for fault in cluster.faults if fault in crashes or fault in incident.faults]
+        found = replace(found, when=wording.when(faults, cluster))
+    if not crashes or not found.cause.endswith(wording.RESTART_OF_ALL):
         return found
     lost = found.cause.removesuffix(wording.RESTART_OF_ALL)
-    cause = f"{lost}the restart of the store {wording.listed(crashed)} and of all nodes"
-    faults = [fault for fault in cluster.faults if fault in crashes or fault in incident.faults]
-    return replace(found, when=wording.when(faults, cluster), cause=cause, fix=_FIX, docs=DOCS)
+    crashed = wording.listed({member for fault in crashes for member in cluster.store_members(fault)})
+    return replace(found, cause=f"{lost}the restart of the store {crashed} and of all nodes", fix=_FIX, docs=DOCS)
