@@ -170,7 +170,7 @@ class Provenance:
         """Return the `subject`, `components`, `locations`, `left_out` and `hosts` sections of versions.json."""
         server = replace(self._program or Subject("server", self.scenario.system), version=server_version)
         if server.kind == "program":
-            server = replace(server, version=server_version.removeprefix(server.name).strip() or None)
+            server = replace(server, version=_without_name(server_version, server.name))
         reported = place.subjects() if isinstance(place, SupportsSubjects) else ()
         parts = [server, *self._clients] if self._system_files else [*self._clients, server]
         components = [self._as_first_recorded(one) for one in (*parts, *reported, *self._system_files)]
@@ -293,3 +293,8 @@ def _environment(run: RunFolder) -> dict[str, str]:
 
 def _without_credentials(requirement: str) -> str:
     return re.sub(r"(https?://)[^/@\s]+@", r"\1", requirement)
+
+
+def _without_name(version: str, name: str) -> str | None:
+    """Return a program's reported version without its first word, if that only repeats the program's name."""
+    return f"{version} ".removeprefix(f"{name} ").strip() or None

@@ -88,3 +88,10 @@ def test_a_rebuild_of_one_checkout_is_the_same_code(tmp_path, monkeypatch, by_co
         git(tmp_path, "commit", "-qam", "Change")
     tuesday = rebuilt("2", **({change: "SYNC=1"} if change in ("argument", "setting") else {}))
     assert (monday[0] in tuesday) is (change is None)
+
+
+@pytest.mark.parametrize(
+    ("reported", "version"), [("ovsdb 3.1", "3.1"), ("ovsdb", None), ("ovsdb-server 3.1", "ovsdb-server 3.1")]
+)
+def test_a_version_loses_the_name_of_its_program_only_as_a_whole_word(reported, version):
+    assert tested_code._without_name(reported, "ovsdb") == version
