@@ -1,6 +1,7 @@
 """The coverage floor and the evidence counts, on scripted histories."""
 
 import pytest
+from msgspec.structs import replace
 
 import checker
 from checker import Engine, Options, Plan, Promises, Verdict, story
@@ -81,6 +82,12 @@ def test_both_engines_apply_the_floor(tmp_path, text, plan, minimums, cause):
     assert results.exit_code == (0 if cause is None else 3)
     assert [line[: len(cause)] for line in results.below_floor] == ([] if cause is None else [cause])
     assert {**results.to_dict(), "seconds": 0} == {**columns.to_dict(), "seconds": 0}
+
+
+@pytest.mark.parametrize(("process", "code"), [("nemesis", 3), ("app", 0)])
+def test_only_the_nemesis_starts_the_final_phase(process, code):
+    phase, *calls = script.events(FINAL + CONTENDED)
+    assert checker.check([replace(phase, process=process), *calls], options=Options(plan=TWO)).exit_code == code
 
 
 @pytest.mark.parametrize(

@@ -79,6 +79,12 @@ def test_a_rule_within_a_test_needs_each_of_its_conditions(rule):
         assert bool(applies) is (case[0] == "+"), case
 
 
+@pytest.mark.parametrize(("words", "is_another_bug"), [("fault=f", True), ("faultless", False)])
+def test_a_shared_cause_counts_only_if_it_showed_without_a_fault(words, is_another_bug):
+    known = [clues("first", "faultless"), clues("second", f"cause=c {words}")]
+    assert rules._needs_its_fault(known, clues("new", "cause=c fault=f")) is is_another_bug
+
+
 def test_a_failure_joins_the_bug_with_its_mark_before_one_with_its_cause():
     bugs = [[clues(name, words)] for name, words in (("a", ""), ("b", "cause=c"), ("c", "x"))]
     assert [rules.within_a_test(bugs, clues("new", words)) for words in ("cause=c x", "cause=c", "")] == [2, 1, None]

@@ -4,12 +4,13 @@ from types import SimpleNamespace as Facts
 
 import pytest
 
-from checker import Finding, Verdict
+from checker import Finding, Verdict, check
 from checker.claims import acquire_timeouts, log_messages, recovery
 from checker.error_reasons import Reason
 from checker.verdict import ClaimResult, Results
 from fencepost.results.bugs import bug_marks, violations
 from fencepost.results.diagnosis import mistakes
+from tests.checker import script
 from tests.fencepost.suites.made_up_runs import ASKED, Story
 
 OVERLAP = "mutual-exclusion"
@@ -81,6 +82,14 @@ def test_which_violation_only_follows_from_another(first, second, follows):
     both = results(first, second)
     assert any(bug.repeat for bug in violations.of_run(both, [], "mine", "")) is follows
     assert violations.consequences(both, []) == ({second.claim: first.claim} if follows else {})
+
+
+@pytest.mark.parametrize(("claim", "consequences"), [("fencing", {"fencing": OVERLAP}), ("available", {})])
+def test_a_shared_call_ties_only_violations_of_one_severity(claim, consequences):
+    events = script.events("0 acquire a\n0 ok 1\n1 acquire a\n1 ok 2")
+    overlap = check(events, [OVERLAP]).claims[OVERLAP].findings[0]
+    other = Finding(claim, Verdict.INVALID, "wrong", operations=overlap.operations)
+    assert violations.consequences(results(overlap, other), events) == consequences
 
 
 def test_a_claim_with_a_violation_of_its_own_is_no_consequence():
