@@ -70,6 +70,12 @@ def test_a_silent_client_holds_nothing_beyond_its_timeout(lines, promises, stuck
     assert is_stuck(lines + REFUSED, promises) is stuck
 
 
+@pytest.mark.parametrize(("mode", "stuck"), [("reset", True), ("silent", False)])
+def test_a_closed_connection_delivers_no_late_renewal(mode, stuck):
+    lines = HOLDS + PAUSED + fault("client-disconnect", "client-1", 1.5, 13, mode=mode)
+    assert is_stuck(lines + attempts(14, 19, "fail held", process=2), RENEWED) is stuck
+
+
 @pytest.mark.parametrize(("timeout_s", "stuck"), [(30, True), (None, False)])
 def test_a_session_without_a_declared_timeout_may_last_as_long_as_its_connection(timeout_s, stuck):
     lines = HOLDS + PAUSED + attempts(40, 48, "fail held", process=2)
