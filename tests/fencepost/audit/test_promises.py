@@ -22,7 +22,7 @@ from fencepost.campaigns.locktest.planning.state import LockTestState
 from fencepost.gates.audit import additions
 from fencepost.gates.audit.assessment import NOT_PROMISED, PASSED, WARNED, Assessment, AuditedRun
 from fencepost.gates.audit.fault_table import FaultTable
-from fencepost.gates.audit.promise_table import PromiseTable
+from fencepost.gates.audit.promise_table import PromiseTable, lock_of
 from fencepost.gates.audit.report import Audit
 from fencepost.results.lock_test import CaseResult, LockTestResult, State
 from fencepost.runs.analysis.outcome import Status
@@ -281,3 +281,8 @@ def test_an_adapter_needs_no_suite(tmp_path):
     (test,) = (call.args[0] for call in started.call_args_list)
     assert Promise.LEASE_LASTS in test.test.promises
     assert test.subject.endswith("release.whl")
+
+
+@pytest.mark.parametrize(("library", "name"), [("redis-py", "redis-py on redis"), (None, "redis")])
+def test_a_lock_without_an_adapter_is_named_after_its_system(tmp_path, library, name):
+    assert lock_of(stored(tmp_path / "run", {}, library=library)) == name
