@@ -42,6 +42,7 @@ from fencepost.gates.suites.early_filing import EarlyFiling
 from fencepost.gates.suites.finding_replays import FindingReplays
 from fencepost.gates.suites.journal import Journal
 from fencepost.gates.suites.planning import Plan
+from fencepost.gates.suites.race_ledger import RaceLedger
 from fencepost.gates.suites.reports import Reports
 from fencepost.output import terminal
 from fencepost.results.entries import bug_entry
@@ -162,6 +163,7 @@ def suite(
         examples=findings_update.open_examples(where, decided),
         width=width,
         ledger=CaseLedger(where),
+        races=RaceLedger(where),
     )
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     reports.withdraw(create=True)

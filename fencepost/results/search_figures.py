@@ -56,6 +56,9 @@ class SearchFigures(msgspec.Struct, frozen=True):
     sight: dict[str, Sight] = {}
     #: How often each possible pair of a situation's aspects has occurred, by a name such as "pause+flooded".
     situations: dict[str, int] = {}
+    #: How many different races it has composed and run, and those of them whose outcome was new.
+    composed_races: int = 0
+    best_races: list[str] = []
 
     @property
     def table(self) -> list[list[str]]:

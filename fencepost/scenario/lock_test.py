@@ -14,11 +14,11 @@ from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario import promise_cases, renamed_cases
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of
-from nemesis.walk.move_names import A_MOVE, is_move
+from nemesis.walk.move_names import A_MOVE, A_RACE, is_composed, is_move
 from nemesis.walk.moves import MOVES
 
 FIELDS = ("thorough", "lease", "only", "fork", "for", "search", "explore", "promises")
-SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going", "until", "skip")
+SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going", "until", "skip", "races")
 #: The scenario's fields that each case sets for itself.
 GENERATED = ("time_limit", "workload", "nemesis", "recovery", "coverage", "nodes")
 #: Short enough to wait for, and long enough for servers with a minimum, such as etcd.
@@ -49,10 +49,13 @@ class SearchSpec:
     until: str | None = None
     #: The moves to leave out. A suite names those that show its known bugs.
     skip: tuple[str, ...] = ()
+    #: The composed races that it runs again, and varies. A suite names the best of earlier nights.
+    races: tuple[str, ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         kinds = None if self.kinds is None else list(self.kinds)
-        values = kinds, self.nodes, self.periods, self.keep_going, self.until, list(self.skip) or None
+        moves = list(self.skip) or None, list(self.races) or None
+        values = kinds, self.nodes, self.periods, self.keep_going, self.until, *moves
         return {name: value for name, value in zip(SEARCH_FIELDS, values, strict=True) if value is not None}
 
 
@@ -180,6 +183,7 @@ def _search(item: Item) -> SearchSpec:
         fields.get("keep_going", Item.boolean, False),
         fields.get("until", one_of(tuple(CATALOG)), None),
         fields.get("skip", read_moves, ()),
+        fields.get("races", lambda races: races.each("races", _race), ()),
     )
 
 
@@ -191,6 +195,12 @@ def _move(item: Item) -> str:
     if not is_move(move := item.text(A_MOVE)):
         raise InvalidValueError(item.found(), A_MOVE)
     return move
+
+
+def _race(item: Item) -> str:
+    if not is_composed(race := item.text(A_RACE)):
+        raise InvalidValueError(item.found(), A_RACE)
+    return race
 
 
 def _budget_ns(item: Item) -> int:

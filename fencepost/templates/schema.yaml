@@ -193,6 +193,7 @@ search:
   keep_going: &keep_going boolean | Continue after a bug.
   until: check | The check whose violation ends the search.
   skip: text[] | The moves to leave out.
+  races: text[] | Composed races to run again, and to vary.
 explore:
   cases: integer | The number of sequences.
   keep_going: *keep_going

@@ -2,39 +2,32 @@
 
 A *move* is a race, a handover or an epoch. Its *name*, such as `restart-voters` or `kill-leader`, says which fault hit
 which role. What else was drawn for it follows after plus signs, as in `kill-leader+flooded+ahead+restart-one`.
+
+A composed race is written as its steps. Its name leaves out the calls and times, as in `pause leader > kill others`,
+or is that of the script with the same faults.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import NamedTuple
 
 from nemesis import kinds
-from nemesis.kinds import CLOCK, DELAY, DISK_STALL, KILL, PARTITION, POWER_CUT, STALL, STOP
-from nemesis.walk import handovers, situations
+from nemesis.walk import handovers, race_steps, situations
 from nemesis.walk.decks import BRIDGE, EVERY, ISOLATED, ONE_WAY, Aim
 from nemesis.walk.moves import MOVES, Part
+from nemesis.walk.race_scripts import NEEDS, SCRIPTS
+from nemesis.walk.race_steps import Race
 from nemesis.walk.situations import Situation
 
 #: The event that begins a move in a history, and the field of its value.
 MOVE = "move"
 A_MOVE = "a move from a search's history, such as restart-voters or kill-leader"
-#: The kinds of fault that each race needs. The first race measures an election.
-RACES: Mapping[str, set[str]] = {
-    "depose-unawares": {PARTITION},
-    "restart-voters": {KILL},
-    "lose-new-leader": {PARTITION, KILL},
-    "crash-writing-followers": {DISK_STALL, POWER_CUT, KILL},
-    "crash-under-load": {KILL},
-    "promote-straggler": {PARTITION, KILL},
-    "delay-votes": {DELAY},
-    "deliver-late": {STALL},
-    "stop-under-load": {STOP},
-    "jump-clock": {CLOCK},
-}
-#: These hit only the leader, and leave it a follower, whose damage no client sees. So it then leads again, and is
-#: asked. After any other race, a node that was hit leads anyway.
-ASKING = {race: f"{race}+ask" for race in ("depose-unawares", "deliver-late", "stop-under-load")}
+A_RACE = "steps that can run in their order, such as: pause leader > await successor > kill others"
+#: No client sees the damage of a follower. So after a race with this ending, the node that it hit leads, and is asked.
+ASK = "+ask"
+#: After any other script, a node that was hit leads anyway.
+ASKING = {race: race + ASK for race in ("depose-unawares", "deliver-late", "stop-under-load")}
+_SCRIPT_WITH = {race_steps.outline(race): name for name, race in SCRIPTS.items()}
 _RESTARTS = {0: "", 1: "restart-one", EVERY: "restart-rest"}
 _EARLY = "early"
 
@@ -68,7 +61,19 @@ _EPOCHS = {epoch.name: epoch for epoch in (Epoch(None), *_WHOLE, *_PARTIAL)}
 
 
 def name_of(move: str) -> str:
+    if outline := race_steps.outline(race_of(move)):
+        return _SCRIPT_WITH.get(outline) or race_steps.text_of(outline)
     return move.partition("+")[0]
+
+
+def race_of(move: str) -> Race:
+    """Return the steps of a script or a composed race; none for any other text."""
+    text = move.removesuffix(ASK)
+    return SCRIPTS.get(text) or race_steps.parse(text) or ()
+
+
+def is_composed(move: str) -> bool:
+    return race_steps.parse(move.removesuffix(ASK)) is not None
 
 
 def epoch_of(move: str) -> Epoch | None:
@@ -85,7 +90,7 @@ def epoch_of(move: str) -> Epoch | None:
 
 
 def is_move(text: str) -> bool:
-    return text in (*RACES, *ASKING.values(), *handovers.HANDOVERS) or epoch_of(text) is not None
+    return bool(race_of(text)) or text in handovers.HANDOVERS or epoch_of(text) is not None
 
 
 def kinds_of(move: str) -> set[str]:
@@ -93,5 +98,5 @@ def kinds_of(move: str) -> set[str]:
     if move in handovers.HANDOVERS:
         return handovers.kinds_of(move)
     if (epoch := epoch_of(move)) is None:
-        return RACES[name_of(move)]
+        return NEEDS.get(move.removesuffix(ASK)) or race_steps.kinds_of(race_of(move))
     return {epoch.kind} if epoch.kind else set()

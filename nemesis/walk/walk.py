@@ -11,7 +11,7 @@ Faults on a timer let a cluster repair itself between them, so that a damaged no
 5. A majority that needs a returning node may rightly not serve, unless its quorum is known to be fixed. The checker
    decides that. Healing could repair the damage, so the faults stay for as long as in any other stall.
 6. Links and disks are slightly slow throughout, which widens every race. With `steps: races`, the walk instead
-   runs each of the `races` once. Other `steps` do the same for the `handovers`.
+   runs each of the `race_scripts` once. Other `steps` do the same for the `handovers`.
 7. Each of these is a *move*, and is announced by its name. A scenario can repeat moves, or skip some.
 
 A stall, a suspect key or the exit of a node ends the walk, with everything healed.
@@ -38,8 +38,9 @@ from nemesis.walk import handovers, moves, situations
 from nemesis.walk.decks import BRIDGE, DECKS, ISOLATED, PROMPT_CUTS, Aim, dealt
 from nemesis.walk.injections import Injections, now_s
 from nemesis.walk.load import FULL_RATE, LOW_RATE, MANY_GRANTS, QUIET_RATE, Calls, Floods, Load, NoFloods
-from nemesis.walk.move_names import ASKING, Epoch, epoch_of, name_of
+from nemesis.walk.move_names import ASK, ASKING, Epoch, epoch_of, name_of, race_of
 from nemesis.walk.moves import MOVES, Part
+from nemesis.walk.race_steps import Race
 from nemesis.walk.races import Races
 from nemesis.walk.service_waits import ServiceWaits, Terrain
 from nemesis.walk.service_watch import ServiceWatch
@@ -249,26 +250,27 @@ class Walk:
         self._draws.shuffle(self._queue)
         self._announce(race)
         node = self._victim(Aim.LEADER)
-        if self._stage and race in ASKING.values():
-            return await self._race_and_ask(self._stage, name_of(race), node)
+        if self._stage and race.endswith(ASK):
+            return await self._race_and_ask(self._stage, race_of(race), node)
         if self._stage and race in handovers.HANDOVERS:
             self._load.hush(self._terrain.nodes)  # the steps decide what each node writes
             is_clean = await play(self._stage, node, handovers.HANDOVERS[race])
             return await self._end_race() and is_clean
-        await self._races.run(name_of(race), node)
+        await self._races.run(race_of(race), node)
         return await self._end_race()
 
-    async def _race_and_ask(self, stage: Stage, race: str, node: str) -> bool:
+    async def _race_and_ask(self, stage: Stage, race: Race, leader: str) -> bool:
         async def run(scene: Scene) -> None:
-            await self._races.run(race, node)
+            hit = await self._races.run(race, leader)
             scene.keys.is_stuck |= not await self._goes_on(self._end_race())
+            scene.node = hit or self._watch.leader or leader
 
-        async def promote(_: Scene) -> None:
+        async def promote(scene: Scene) -> None:
             await self._await_leader()
             if kinds.KILL in self._spec.named_kinds:
-                await self._races.promote(node, self._watch.leader or node)
+                await self._races.promote(scene.node, self._watch.leader or scene.node)
 
-        return await play(stage, node, handovers.around(run, promote)) and await self._end_race()
+        return await play(stage, leader, handovers.around(run, promote)) and await self._end_race()
 
     async def _end_race(self) -> bool:
         self._load.hush(())

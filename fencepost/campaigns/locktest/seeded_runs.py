@@ -49,6 +49,7 @@ def search(
     nodes = None if scenario.is_deployed else scenario.nodes
     if test.search is not None:
         spec = replace(spec, kinds=test.search.kinds, until=test.search.until, skip=(*test.search.skip, *spec.skip))
+        spec = replace(spec, races=tuple(dict.fromkeys((*test.search.races, *spec.races))))
         nodes = test.search.nodes or nodes
     return _as_test(without_expectations(scenario, seed), replace(test, search=replace(spec, nodes=nodes)))
 

@@ -30,6 +30,7 @@ from typing import NamedTuple
 from fencepost.basics.exits import UserError
 from fencepost.campaigns.locktest import seeded_runs
 from fencepost.gates.suites.case_ledger import CaseLedger
+from fencepost.gates.suites.race_ledger import RaceLedger
 from fencepost.results.lock_test import LockTestResult
 from fencepost.scenario import Scenario, ScenarioError, lock_test
 from fencepost.scenario.suite_file import SuiteEntry, variants
@@ -106,6 +107,7 @@ class Plan:
         examples: Mapping[str, Sequence[Scenario]] | None = None,
         width: int = 1,
         ledger: CaseLedger | None = None,
+        races: RaceLedger | None = None,
     ) -> None:
         number, shards = shard
         self._entries = {place: one for place, one in enumerate(entries) if place % shards == number - 1}
@@ -113,6 +115,7 @@ class Plan:
         self.budget_s, self._width = budget_s, width
         self._seed = f"{seed}/{number}"
         self._ledger = ledger
+        self._races = races
         outline = cache(_outline)  # read each file once, however many seeds it has
         self._outlines = {place: outline(replace(one, seed=None)) for place, one in self._entries.items()}
         self._expected_s = {place: one.usual_s for place, one in self._outlines.items()}
@@ -252,6 +255,8 @@ class Plan:
         self._done[self._lock(place)] |= {case.name for case in test.cases}
         if self._ledger is not None and not resumed:
             self._ledger.add(self._title(place), test)
+        if self._races is not None and not resumed:
+            self._races.add(self._title(place), test)
 
     def _lock(self, place: int) -> Hashable:
         return self._outlines[place].library, self._outlines[place].conditions
@@ -320,15 +325,17 @@ class Plan:
             entry = replace(entry, done=self._done[self._lock(place)])
         self.skip(self._count + 1, place)
         self._running[place] += 1
-        return Job(self._count, place, _drawn(entry, self.known_moves) if entry.fuzz else entry)
+        races = () if self._races is None else self._races.best(self._title(place))
+        return Job(self._count, place, _drawn(entry, self.known_moves, races) if entry.fuzz else entry)
 
 
-def _drawn(one: SuiteEntry, known_moves: Mapping[str, set[str]]) -> SuiteEntry:
+def _drawn(one: SuiteEntry, known_moves: Mapping[str, set[str]], races: tuple[str, ...]) -> SuiteEntry:
     """Return a `fuzz` entry with the run for its seed. An invalid one is left to fail when it runs."""
     try:
         if seeded_runs.is_searched_whole(scenario := one.load()):
             # A known bug must not end the night's search for new ones.
-            spec = lock_test.SearchSpec(keep_going=True, skip=tuple(sorted(known_moves.get(scenario.name, ()))))
+            skip = tuple(sorted(known_moves.get(scenario.name, ())))
+            spec = lock_test.SearchSpec(keep_going=True, skip=skip, races=races)
             plan = seeded_runs.search(scenario, one.seed or 0, one.budget_ns, spec)
         else:
             plan = seeded_runs.draw(scenario, one.seed or 0)

@@ -12,7 +12,7 @@ from nemesis.kinds import REPEATED
 from nemesis.partition_shapes import minority
 from nemesis.spec import Problem
 from nemesis.walk import handovers
-from nemesis.walk.move_names import RACES, kinds_of, name_of
+from nemesis.walk.move_names import kinds_of, race_of
 from workloads.behaviours import steady
 
 
@@ -33,7 +33,7 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
         for move in spec.listed(REPEATED):
             if missing := sorted(kinds_of(move) - set(spec.named_kinds)):
                 yield Problem(f"{field}.{REPEATED}", move, f"{' and '.join(missing)} in `kinds` for that move")
-            elif name_of(move) in RACES and not minority(scenario.nodes):
+            elif race_of(move) and not minority(scenario.nodes):
                 yield Problem(f"{field}.{REPEATED}", move, "three or more nodes for that move")
             elif move in handovers.HANDOVERS and (lack := _lack(scenario, move)):
                 yield Problem(f"{field}.{REPEATED}", move, f"{lack} for that move")

@@ -14,6 +14,7 @@ from checker.timeline import NANOSECONDS
 from cluster.plurals import counted
 from fencepost.campaigns.locktest.judging.attempt import Attempt
 from fencepost.campaigns.locktest.pages import bug_entries
+from fencepost.campaigns.locktest.periods.recorded_moves import last_composed
 from fencepost.campaigns.locktest.periods.reduction import Kinds, Reduction, listed
 from fencepost.campaigns.locktest.periods.searcher import Searcher
 from fencepost.output.console.progress import about
@@ -43,7 +44,7 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
             replay = moves.replay(f"moves.{failure.id}")
             rows = [("Moves", f"{', then '.join(map(name_of, moves.moves))}; its replay repeats them")]
         else:
-            replay = _replay(scenario, failure.claim, reduction.kinds, usual_s)
+            replay = _replay(scenario, failure.claim, reduction.kinds, usual_s, last_composed(attempt))
             # A period's further symptoms share its replay, although they may have followed later faults.
             is_main = failure in (*result.failures, *result.unconfirmed)
             shared = "" if is_main else ". That counts all symptoms of this bug"
@@ -71,11 +72,11 @@ def _in_context(failure: Failure, attempt: Attempt) -> Failure:
     return replace(failure, title=f"under load, {phrases.when(finding, cluster)}")
 
 
-def _replay(scenario: Scenario, claim: str, kinds: Kinds, usual_s: float) -> Scenario:
+def _replay(scenario: Scenario, claim: str, kinds: Kinds, usual_s: float, races: tuple[str, ...]) -> Scenario:
     assert scenario.test is not None
     assert scenario.test.search is not None
     minutes = max(2, math.ceil(REPLAY_PATIENCE * usual_s / 60))
-    search = SearchSpec(listed(kinds), scenario.test.search.nodes, until=claim)
+    search = SearchSpec(listed(kinds), scenario.test.search.nodes, until=claim, races=races)
     test = dataclasses.replace(scenario.test, search=search, budget_ns=60 * minutes * NANOSECONDS)
     return dataclasses.replace(scenario, test=test, reproduces=None)  # a replay may have found another bug
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cluster.places.base import DISK_FAULTS, SHAPING, Capability
 from nemesis import kinds
@@ -62,13 +62,15 @@ FIRST_FAILOVERS = Mode(kinds.FAILOVERS, 2, _OUTAGES)
 #: Its cuts outlast the lease, while holders renew and check.
 FAILOVERS = Mode(kinds.FAILOVERS, 5, _SLOW_OUTAGES, brief_lease=True)
 CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
-#: Ends once each of the `races` has run.
+#: Ends once each of the `race_scripts` has run.
 RACES = Mode(
     kinds.RACES,
     85,
     (kinds.KILL, kinds.PARTITION, kinds.STOP, kinds.CLOCK, kinds.STALL, *_UNSYNCED, *SLIGHT),
     failovers=34,
 )
+#: Variations of those scripts; see `race_pool`.
+COMPOSED = replace(RACES, main=(*RACES.main, kinds.PAUSE), nodes_min=3)
 EPOCHS = Mode(
     kinds.MIXED, 50, (*_SLOW_OUTAGES, *_UNSYNCED), (kinds.CLOCK, kinds.COMMAND, kinds.TRANSFER), count=2, failovers=16
 )
@@ -99,7 +101,7 @@ _PLAIN = ROTATIONS, SITUATIONS, CRASHES
 #: A search runs the opening, and then repeats the lap. Modes for one sort of cluster stay together, since there may be
 #: room for only one.
 OPENING = RACES, FAILOVERS, LEASES, LAPSES, *_PLAIN
-LAP = RACES, EXPIRIES, RACES, LEASES, EPOCHS, HINDRANCES, EPOCHS, HINDRANCES, *_PLAIN, *_PLAIN
+LAP = COMPOSED, EXPIRIES, RACES, LEASES, EPOCHS, HINDRANCES, EPOCHS, HINDRANCES, *_PLAIN, *_PLAIN
 
 
 def opening(*, has_store: bool, has_leader: bool) -> tuple[Mode, ...]:

@@ -18,16 +18,17 @@ from fencepost.campaigns.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.campaigns.locktest.cases.case_scenario import Case, Cause
 from fencepost.campaigns.locktest.clusters.cases import Plan
 from fencepost.campaigns.locktest.judging.attempt import Attempt
-from fencepost.campaigns.locktest.periods import abandoned_keys, modes, periods
+from fencepost.campaigns.locktest.periods import abandoned_keys, modes, periods, recorded_moves
 from fencepost.campaigns.locktest.periods.abandoned_keys import Abandoned, AbandonedKeys, Taken
 from fencepost.campaigns.locktest.periods.bounds import Measurements
 from fencepost.campaigns.locktest.periods.modes import Mode
 from fencepost.campaigns.locktest.periods.recorded_moves import RecordedMoves
 from fencepost.campaigns.locktest.periods.running_counts import RunningCounts
-from fencepost.campaigns.locktest.periods.situation_counts import SituationCounts
 from fencepost.campaigns.locktest.periods.store_faults import StoreFaults
+from fencepost.campaigns.locktest.periods.totals import Totals
 from fencepost.scenario import Scenario
-from nemesis.kinds import RANDOM
+from nemesis.kinds import RANDOM, REPEATED, SKIP
+from nemesis.walk.move_names import kinds_of
 from nemesis.walk.moves import outages
 
 #: The row of the periods with faults in the table of guarantees.
@@ -74,8 +75,8 @@ class Period:
 
 
 class Chooser:
-    def __init__(self, plan: Plan, situations: SituationCounts, *, replays: bool) -> None:
-        self._situations = situations
+    def __init__(self, plan: Plan, totals: Totals, *, replays: bool) -> None:
+        self._totals = totals
         self._plan = plan
         self._replays = replays
         self.measurements = Measurements(declared_s=plan.base.recovery_ns / 1e9)
@@ -83,6 +84,8 @@ class Chooser:
         self._has_repeated_stores = False
         #: The modes that come next. Each cluster takes the first of its own sort.
         self.due = self._fitting(modes.opening(has_store=bool(self.store.members), has_leader=bool(plan.roles)))
+        if replays and totals.races.best:  # they have shown its bug
+            self.due[:0] = self._fitting([modes.COMPOSED])
         #: How long the first cluster took to start.
         self.boot_s = 0.0
         promises = plan.subject.promises
@@ -90,8 +93,9 @@ class Chooser:
         self._expires = promises.lease != "never" and promises.permits == 1 and availability.CLAIM in plan.base.checks
         self._has_shown_expiry = False
         self._has_stuck_key = False
-        #: The mode that led to the latest violation, with which trials begin.
+        #: The mode that led to the latest violation, with which trials begin, and its last composed races.
         self._suspect: Mode | None = None
+        self._suspect_races: Sequence[str] = ()
 
     @property
     def owes_expiry(self) -> bool:
@@ -102,26 +106,37 @@ class Chooser:
         scenario = periods.draw(self._plan, (), self._draws(cluster, 0), periods.Bounds(), periods.QUIET)
         return _without_faults(replace(scenario, name=_name(cluster, 0)))
 
-    def with_faults(
-        self, cluster: Cluster, number: int, seconds: float, tried: Collection[str], again: Collection[str]
-    ) -> Period:
-        """Return a period of at most `seconds`. It prefers kinds not yet `tried`, and has those to try `again`."""
+    def with_faults(self, cluster: Cluster, number: int, seconds: float, skipped: Collection[str]) -> Period:
+        """Return a period of at most `seconds`, without the `skipped` moves. It prefers kinds that are untried."""
+        tried = self._totals.faults
         draws = self._draws(cluster, number)
         mode = self._next_mode(cluster, number, seconds)
         if mode is modes.RACES and modes.FAILOVERS in self.due and not cluster.is_trial:
             seconds -= self._short_leases_s
         # A replay must have all its kinds in time, or it would show nothing.
         untried = [kind for kind in cluster.kinds if self._replays and kind not in tried]
-        drawn = *mode.draw_kinds(cluster.kinds, draws, tried), *again, *untried
+        drawn = *mode.draw_kinds(cluster.kinds, draws, tried), *self._totals.in_doubt(), *untried
         named = self.store.aimable([kind for kind in cluster.kinds if kind in drawn], mode.steps)
         wanted_s = max(mode.seconds, mode.failovers * self.measurements.usual_failover_s)
         left_s = max(periods.SHORTEST_S, seconds - 3 * self.measurements.usual_failover_s)  # to finish the last epoch
         sized = replace(mode, seconds=round(min(left_s, wanted_s, PERIOD_S_MAX)))
         scenario = periods.draw(self._plan, named, draws, self.measurements.bounds(named, self.boot_s), sized)
-        scenario = self._situations.deal(self._plan, replace(scenario, name=_name(cluster, number)), draws)
+        scenario = self._totals.situations.deal(self._plan, replace(scenario, name=_name(cluster, number)), draws)
+        scenario = periods.with_moves(scenario, SKIP, sorted(skipped))
+        if mode is modes.COMPOSED:
+            scenario = periods.with_moves(scenario, REPEATED, self._races(cluster, named, skipped, draws))
         if not named:  # a replay of a bug that needs only load
             return _without_faults(scenario)
         return Period(Case(RANDOM_FAULTS, f"random faults ({', '.join(named)})", scenario, cause_of=_cause), mode)
+
+    def _races(
+        self, cluster: Cluster, named: Collection[str], skipped: Collection[str], draws: random.Random
+    ) -> Sequence[str]:
+        """Return the composed races of a period. A new one would seldom confirm the symptom of a trial."""
+        suspects = [race for race in self._suspect_races if kinds_of(race).issubset(named)]
+        if cluster.is_trial and suspects:
+            return suspects
+        return self._totals.races.deal(named, skipped, draws)
 
     def _next_mode(self, cluster: Cluster, number: int, seconds: float) -> Mode:
         if cluster.is_trial and number == 1 and self._suspect is not None:
@@ -187,6 +202,7 @@ class Chooser:
             cluster.mode = period.mode
         if attempt.violations:
             self._suspect = cluster.mode
+            self._suspect_races = recorded_moves.last_composed(attempt)
         if period.demands and attempt.violations:
             self._has_stuck_key = True
         elif period.shows_expiry and not (attempt.doubts or attempt.gap):

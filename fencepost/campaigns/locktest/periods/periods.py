@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from checker.bounds import CALL_S, GRACE_NS
@@ -132,12 +132,12 @@ def draw(
     return replace(_on_used_cluster(plan, period, bounds), nemesis=faults, time_limit_ns=to_ns(limit_s))
 
 
-def skipping(period: Scenario, moves: Collection[str]) -> Scenario:
-    """Return the period with a walk that leaves out these moves."""
+def with_moves(period: Scenario, option: str, moves: Sequence[str]) -> Scenario:
+    """Return the period with a walk that repeats or skips these moves, as the `option` says."""
     if not (moves and period.nemesis):
         return period
     (spec,) = period.nemesis
-    options = sorted((*spec.options, (kinds.SKIP, tuple(sorted(moves)))))
+    options = sorted((*spec.options, (option, tuple(moves))))
     return replace(period, nemesis=(replace(spec, options=tuple(options)),))
 
 

@@ -15,7 +15,7 @@ from checker.timeline import NANOSECONDS
 from fencepost.campaigns.locktest.judging.attempt import Attempt
 from fencepost.scenario import Scenario
 from nemesis import kinds
-from nemesis.walk.move_names import MOVE, name_of
+from nemesis.walk.move_names import MOVE, is_composed, name_of
 
 #: A node that an epoch has damaged leads two epochs later.
 MOVES_MAX = 3
@@ -65,3 +65,9 @@ def until(attempt: Attempt, time_s: float = math.inf) -> RecordedMoves | None:
     begun = begun[-MOVES_MAX:]
     seconds = min(time_s, events[-1].time / NANOSECONDS) - begun[0].time / NANOSECONDS
     return RecordedMoves(attempt.case.scenario, tuple((event.value or {})[MOVE] for event in begun), seconds)
+
+
+def last_composed(attempt: Attempt) -> tuple[str, ...]:
+    """Return the composed races among a period's last moves. No other search would make them by itself."""
+    last = until(attempt)
+    return () if last is None else tuple(filter(is_composed, last.moves))

@@ -38,6 +38,7 @@ from fencepost.campaigns.locktest.periods import modes, periods, quorum, recorde
 from fencepost.campaigns.locktest.periods.abandoned_keys import AbandonedKeys
 from fencepost.campaigns.locktest.periods.next_period import CLUSTER_PERIODS_MAX, Chooser, Cluster, Period
 from fencepost.campaigns.locktest.periods.periods import SHORTEST_S
+from fencepost.campaigns.locktest.periods.race_pool import RacePool
 from fencepost.campaigns.locktest.periods.reduction import TRIAL_PERIODS, Kinds, listed
 from fencepost.campaigns.locktest.periods.running_counts import RunningCounts
 from fencepost.campaigns.locktest.periods.search_log import SearchLog, kinds_until
@@ -77,8 +78,8 @@ class Searcher:
         self.spec = spec = subject.spec.search
         self._executor = executor
         self._state = state
-        self.totals = Totals(plan.base.seed, len(plan.nodes))
-        self._chooser = Chooser(plan, self.totals.situations, replays=spec.kinds is not None)
+        self.totals = Totals(plan.base.seed, len(plan.nodes), races=RacePool(spec.races))
+        self._chooser = Chooser(plan, self.totals, replays=spec.kinds is not None)
         self._first: Period | None = None
         self.log = SearchLog(state.log, executor.folder.path, began_s)
         usable = periods.usable_kinds(plan)
@@ -302,11 +303,10 @@ class Searcher:
             return None
         else:
             self._periods_left -= 1
-        period = self._chooser.with_faults(cluster, number, self._spare_s(), self.totals.faults, self.totals.in_doubt())
         # A violation ends its cluster, so a move that is known to cause one would keep the search from the others.
         # But a trial may need that very move to confirm its symptom.
         skipped = set(self.spec.skip) if cluster.is_trial else {*self.spec.skip, *self.log.unsafe_moves}
-        return replace(period, case=replace(period.case, scenario=periods.skipping(period.case.scenario, skipped)))
+        return self._chooser.with_faults(cluster, number, self._spare_s(), skipped)
 
     def conclude(self, *, hurried: bool) -> list[Gap]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""

@@ -11,8 +11,10 @@ from checker.chance_counts import ANY, FULL_CRASH, ONE_HOLDER, FaultCounts, of_e
 from checker.chances import verdicts
 from checker.timeline import LoggedFault
 from fencepost.campaigns.locktest.judging.attempt import Attempt
+from fencepost.campaigns.locktest.periods import race_outcomes
 from fencepost.campaigns.locktest.periods.activity import ActivityLog
 from fencepost.campaigns.locktest.periods.periods import is_on_disk
+from fencepost.campaigns.locktest.periods.race_pool import RacePool
 from fencepost.campaigns.locktest.periods.situation_counts import SituationCounts
 from fencepost.results.search_figures import SearchFigures
 from nemesis.kinds import KILL, KINDS, TargetType
@@ -37,6 +39,7 @@ class Totals:
     verdicts: Counter[str] = field(default_factory=Counter)
     chances: dict[str, FaultCounts] = field(default_factory=dict)
     situations: SituationCounts = field(default_factory=SituationCounts)
+    races: RacePool = field(default_factory=RacePool)
     _activity: ActivityLog = field(default_factory=ActivityLog)
     _skips: defaultdict[str, list[LoggedFault]] = field(default_factory=lambda: defaultdict(list))
     _ended_after_full_crash: bool = False
@@ -54,6 +57,7 @@ class Totals:
         self.chances = total([self.chances, attempt.chances])
         self._activity.add(attempt.evidence.history)
         self.situations.add(attempt.evidence.history, timeline)
+        self.races.add(race_outcomes.of_period(attempt))
         self._ended_after_full_crash |= FULL_CRASH in attempt.chances and timeline.final is None
         for fault in timeline.logged:
             if fault.skipped:
@@ -124,5 +128,7 @@ class Totals:
             verdicts=dict(self.verdicts),
             activity=self._activity.figures(self.faults),
             situations=self.situations.figures(),
+            composed_races=len(self.races.tried),
+            best_races=self.races.best,
             sight=verdicts.sight(self.chances),
         )
