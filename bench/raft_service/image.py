@@ -1,4 +1,4 @@
-"""Builds the service's image, with each file of `bugs/` as a switch."""
+"""Builds the service's image, with each file of `bugs/` and `unseen/` as a switch."""
 
 from __future__ import annotations
 
@@ -20,12 +20,13 @@ from bench.switched_bugs.service import GOPATH, Service, position
 HERE = Path(__file__).parent
 TAG = "fencepost-bench/raft-service"
 BUGS = {path.stem: path for path in sorted(HERE.glob("bugs/*.toml"))}
+UNSEEN = {path.stem: path for path in sorted(HERE.glob("unseen/*.toml"))}
 RAFT = "src/github.com/hashicorp/raft"
 
 
 def _plant(packages: Mapping[str, Path]) -> None:
     insertions: defaultdict[Path, list[tuple[int, str]]] = defaultdict(list)
-    for definition in [*BUGS.values(), HERE / "probe/replies.toml"]:
+    for definition in [*BUGS.values(), *UNSEEN.values(), HERE / "probe/replies.toml"]:
         variable = "bug_" + definition.stem.replace("-", "_")
         for edit in tomllib.loads(definition.read_text())["edit"]:
             package, name = edit["file"].split("/")
@@ -63,4 +64,4 @@ def build() -> None:
         docker.from_env().images.build(path=str(root.parent), tag=TAG, rm=True)
 
 
-SERVICE = Service(HERE / "project", "locksvc", BUGS, build)
+SERVICE = Service(HERE / "project", "locksvc", BUGS, build, unseen=UNSEEN)

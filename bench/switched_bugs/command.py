@@ -11,6 +11,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 from bench.switched_bugs.measurement import CORRECT, Measurement, Trial, measure
@@ -19,7 +20,7 @@ from bench.switched_bugs.service import Service
 
 def _options(service: Service, program: str) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=program, description=__doc__)
-    names = CORRECT, "each", *service.bugs, *service.misconfigurations
+    names = CORRECT, "each", *service.bugs, *service.unseen, *service.misconfigurations
     parser.add_argument("bugs", nargs="+", choices=names, metavar="correct|each|BUG")
     parser.add_argument("--seconds", type=float, help="of each run (default: 300 for correct, and 150 for a bug)")
     parser.add_argument("--seed", type=int, default=1)
@@ -29,6 +30,9 @@ def _options(service: Service, program: str) -> argparse.Namespace:
     parser.add_argument("--clusters", type=int, help="of a search (default: as many as fit for correct, 1 for a bug)")
     parser.add_argument("--python", default=sys.executable, help="measure the Fencepost of this interpreter")
     parser.add_argument("--no-build", action="store_true", help="use the images of an earlier run")
+    if service.unseen:
+        parser.add_argument("--unseen", action="store_true", help="let correct and each mean the held-out bugs")
+    parser.set_defaults(unseen=False)
     return parser.parse_args()
 
 
@@ -44,6 +48,8 @@ def _lines(trial: Trial, result: Measurement) -> Iterator[str]:
 def compare(service: Service, program: str) -> int:
     """Print the results. Return 1 if a run broke down, or a search of the correct service did not pass."""
     options = _options(service, program)
+    if options.unseen:
+        service = replace(service, bugs=service.unseen)
     trials = [
         Trial(
             service,

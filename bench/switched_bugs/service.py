@@ -24,6 +24,8 @@ class Service:
     build: Callable[[], None]
     #: The Compose variables of each unsafe configuration. It is measured like a bug, but logs no hits.
     misconfigurations: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    #: Further bugs, which the search must not be tuned on.
+    unseen: Collection[str] = ()
 
 
 def position(text: str, edit: Mapping[str, str]) -> int:
