@@ -35,7 +35,7 @@ SCRIPTS: Mapping[str, Race] = {
     "lose-new-leader": _script(
         "rate quiet > partition leader > rush leader > flood leader > await grant > await successor",
         "partition successor > kill voters > end partition leader > end kill voters > check voters > wait 200ms",
-        "resume all > await grant",
+        "await grant",
     ),
     # The followers lose power in a write, and elect a leader without the only node that has stored it.
     "crash-writing-followers": _script(

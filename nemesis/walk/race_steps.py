@@ -56,7 +56,7 @@ _MAY_FOLLOW: Mapping[str, Collection[str]] = {
     **dict.fromkeys((CLOCK, STALL, DELAY), OUTAGES),
 }
 
-END, WAIT, AWAIT, RATE, RESUME, PROMOTE = "end", "wait", "await", "rate", "resume", "promote"
+END, WAIT, AWAIT, RATE, PROMOTE = "end", "wait", "await", "rate", "promote"
 DRAIN, HURRY, RUSH, FLOOD, CHECK = "drain", "hurry", "rush", "flood", "check"
 GRANT, SERVICE, SNAPSHOT = "grant", "service", "snapshot"
 QUIET, LOW, FULL = "quiet", "low", "full"
@@ -69,7 +69,6 @@ _ARGUMENTS: Mapping[str, Sequence[str]] = {
     FLOOD: (LEADER,),
     AWAIT: (SUCCESSOR, GRANT, SERVICE, SNAPSHOT),
     RATE: (QUIET, LOW, FULL),
-    RESUME: (ALL,),
 }
 #: A time or a range of times, in milliseconds or as a share of an election.
 TIME = re.compile(r"(?P<low>\d{1,5})(?:-(?P<high>\d{1,5}))?(?P<unit>ms|%)", re.ASCII)

@@ -7,6 +7,7 @@ unable to run is dropped.
 
 from __future__ import annotations
 
+import itertools
 import random
 from collections.abc import Collection, Sequence
 
@@ -16,6 +17,10 @@ from nemesis.walk.race_steps import Race, Step
 #: A longer race would take the time of two, and its bug would be harder to tell as a story.
 FAULTS_MAX, STEPS_MAX = 4, 20
 _CUES = do.SUCCESSOR, do.GRANT, do.SERVICE
+
+
+def _is_pause(step: Step) -> bool:
+    return step.verb in (do.WAIT, do.AWAIT)
 
 
 class Variations:
@@ -36,8 +41,10 @@ class Variations:
         for change in self._draws.sample(changes, self._draws.randint(2, 3)):
             if steps:
                 change(steps)
+        if steps and steps[-1].is_fault:  # it would be healed at once
+            steps.append(self._pause())
         usable = (step for step in steps if step.verb in self._kinds or step.verb not in do.FAULTS)
-        race = tuple(do.fitting(usable))
+        race = tuple(do.fitting(itertools.dropwhile(_is_pause, usable)))
         return race if 0 < len(do.faults_of(race)) <= FAULTS_MAX and len(race) <= STEPS_MAX else None
 
     def _change_fault(self, steps: list[Step]) -> None:
@@ -63,7 +70,6 @@ class Variations:
             [Step(do.RUSH, role)],
             [Step(do.CHECK, do.ALL)],
             [Step(do.DRAIN, self._draws.choice((role, do.ALL)))],
-            [Step(do.RESUME, do.ALL)],
             [Step(do.RATE, self._draws.choice((do.QUIET, do.LOW)))],
             [Step(do.RATE, do.FULL), self._wait()],
             [Step(do.RATE, do.FULL), Step(do.AWAIT, do.SNAPSHOT), Step(do.RATE, do.LOW)],
@@ -72,7 +78,7 @@ class Variations:
 
     def _retime(self, steps: list[Step]) -> None:
         """Replace a wait or a cue with another, or add one."""
-        if pauses := [at for at, step in enumerate(steps) if step.verb in (do.WAIT, do.AWAIT)]:
+        if pauses := [at for at, step in enumerate(steps) if _is_pause(step)]:
             steps[self._draws.choice(pauses)] = self._pause()
         else:
             self._insert(steps, self._pause())

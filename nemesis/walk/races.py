@@ -55,8 +55,10 @@ class Races:
         #: How long the others take to replace a leader, and for how long a race waits for that.
         self._election_s = 1.0
         self._patience_s = terrain.failover_s / 2
-        #: Of the current race: the nodes of each role, the active faults, and when the latest began.
+        #: Of the current race: the nodes of each role, those that get no writes, the active faults, and when the
+        #: latest began.
         self._roles: dict[str, tuple[str, ...]] = {}
+        self._hushed: set[str] = set()
         self._active: dict[Step, Fault] = {}
         self._struck_s = 0.0
 
@@ -96,6 +98,7 @@ class Races:
 
     async def _prepare(self, race: Race, leader: str) -> None:
         others = self._others(leader)
+        self._hushed = set()
         self._roles = {do.LEADER: (leader,), do.OTHERS: others, do.ALL: tuple(self._terrain.nodes)}
         if any(step.argument == do.FOLLOWER for step in race):
             self._roles[do.FOLLOWER] = (self._draws.choice(others),)
@@ -181,8 +184,6 @@ class Races:
             self._floods.send(nodes[0], FLOOD_CALLS)
         elif step.verb == do.CHECK:
             self._load.recheck(nodes)
-        elif step.verb == do.RESUME:
-            self._load.hush(())
         elif step.argument == do.FULL:
             self._load.burst(FULL_RATE)
         else:
@@ -190,10 +191,14 @@ class Races:
 
     async def _drain(self, nodes: Collection[str]) -> None:
         """Let the writes at these nodes end. Their next grants are kept."""
-        self._load.hush(nodes)
+        self._hush(nodes)
         await self._watch.until(lambda: all(map(self._watch.is_idle, nodes)), self._election_s)
         self._load.burst(LOW_RATE)
         self._load.set_rate(QUIET_RATE)
+
+    def _hush(self, nodes: Collection[str]) -> None:
+        self._hushed = set(nodes)
+        self._load.hush(self._hushed)
 
     # Cues
 
@@ -206,6 +211,7 @@ class Races:
 
     async def _await(self, cue: str) -> None:
         away = self._nodes_with(do.OUTAGES)
+        self._hush(self._hushed & away)  # a cue is the answer to a write
         if cue == do.SNAPSHOT:
             await asyncio.gather(self._watch.await_grants(2 * MANY_GRANTS, 2 * LOADED_S), asyncio.sleep(LOADED_S))
         elif cue == do.SERVICE:
@@ -229,7 +235,7 @@ class Races:
     async def _successor(self, leader: str, within_s: float) -> str:
         """Wait until another node leads or serves. Return the new leader, or a guess."""
         watch, others = self._watch, self._others(leader)
-        self._load.hush([leader])
+        self._hush([leader])
         await watch.any_serves([leader], within_s, or_leads=True)
         return watch.leader if watch.leader in others else self._draws.choice(others)
 

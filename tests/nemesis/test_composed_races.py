@@ -93,6 +93,13 @@ def test_a_race_waits_long_only_for_a_healthy_majority(role, failover_s, is_serv
     assert cluster.silence_s < failover_s + 10
 
 
+def test_only_a_node_that_is_away_stays_drained_while_a_cue_is_awaited():
+    cluster, hushed = Cluster(probed=True), []
+    cluster.hush = lambda nodes: hushed.append(set(nodes))
+    cluster.walked(COMPOSED.main, 1, steps="races", moves=["drain all > kill leader > await grant"])
+    assert hushed == [{"n1", "n2", "n3"}, {"n1"}, set()]
+
+
 @pytest.mark.parametrize("size", [3, 5])
 def test_any_composed_race_makes_valid_faults_and_leaves_the_cluster_whole(size):
     races = drawn(40, seed=size)

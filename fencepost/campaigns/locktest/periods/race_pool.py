@@ -55,7 +55,10 @@ class RacePool:
             known |= self._best[move]
 
     def deal(self, named: Collection[str], skipped: Collection[str], draws: random.Random) -> tuple[str, ...]:
-        """Return untried races with the `named` kinds of fault, and without the `skipped` names."""
+        """Return untried races with the `named` kinds of fault, and without the `skipped` names.
+
+        Most variations keep their parent's faults, so each name comes only once.
+        """
 
         def is_wanted(move: str) -> bool:
             return move not in self.tried and name_of(move) not in skipped and kinds_of(move).issubset(named)
@@ -63,7 +66,10 @@ class RacePool:
         again = filter(is_wanted, self._earlier)
         new = filter(is_wanted, self._variations(named, draws))
         in_turn = (move for pair in itertools.zip_longest(again, new) for move in pair if move)
-        return tuple(dict.fromkeys(in_turn))[:DEALT]
+        by_name: dict[str, str] = {}
+        for move in in_turn:
+            by_name.setdefault(name_of(move), move)
+        return tuple(by_name.values())[:DEALT]
 
     def _variations(self, named: Collection[str], draws: random.Random) -> list[str]:
         scripts = list(SCRIPTS.values())

@@ -48,6 +48,7 @@ def test_a_race_with_a_new_outcome_is_varied_and_none_is_dealt_twice():
         pool.add([(A, traits)])
     assert [any("77777" in race for race in deal(pool)) for pool in pools] == [False, True]
     first = deal(pools[0])
+    assert len(set(map(name_of, first))) == len(first)
     pools[0].add((race, set()) for race in first)
     assert set(first).isdisjoint(deal(pools[0]))
 
