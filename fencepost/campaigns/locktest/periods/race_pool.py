@@ -57,19 +57,16 @@ class RacePool:
     def deal(self, named: Collection[str], skipped: Collection[str], draws: random.Random) -> tuple[str, ...]:
         """Return untried races with the `named` kinds of fault, and without the `skipped` names.
 
-        Most variations keep their parent's faults, so each name comes only once.
+        Most variations keep their parent's faults, so only one of each name is dealt.
         """
 
         def is_wanted(move: str) -> bool:
             return move not in self.tried and name_of(move) not in skipped and kinds_of(move).issubset(named)
 
         again = filter(is_wanted, self._earlier)
-        new = filter(is_wanted, self._variations(named, draws))
-        in_turn = (move for pair in itertools.zip_longest(again, new) for move in pair if move)
-        by_name: dict[str, str] = {}
-        for move in in_turn:
-            by_name.setdefault(name_of(move), move)
-        return tuple(by_name.values())[:DEALT]
+        new = {name_of(move): move for move in self._variations(named, draws) if is_wanted(move)}
+        in_turn = (move for pair in itertools.zip_longest(again, new.values()) for move in pair if move)
+        return tuple(dict.fromkeys(in_turn))[:DEALT]
 
     def _variations(self, named: Collection[str], draws: random.Random) -> list[str]:
         scripts = list(SCRIPTS.values())
