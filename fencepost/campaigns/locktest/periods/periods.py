@@ -124,6 +124,9 @@ def draw(
         wire=False,
     )
     period = replace(base, seed=draws.randint(0, SEED_MAX), workload=workload, nemesis=(), time_limit_ns=to_ns(seconds))
+    if mode.seconds == SHORTEST_S:
+        # So brief a load may end before slow clients have met. The search as a whole still needs rivals.
+        period = replace(period, coverage={**period.coverage, "contended": 0})
     if not named:
         return period
     # Its last epoch may wait for four failovers and four recoveries, and the roll call for another recovery.
@@ -146,9 +149,7 @@ def quiet(plan: Plan, draws: random.Random, bounds: Bounds, lease_ms: int) -> Sc
     period = _on_used_cluster(plan, draw(plan, (), draws, bounds, QUIET), bounds)
     workload = replace(period.workload, lease_ms=max(lease_ms, period.workload.lease_ms))
     late_ns = (period.late_ns or GRACE_NS) + to_ns(bounds.late_s)
-    # Its brief load may end before slow clients have met, and an expiry needs no rival.
-    coverage = {**period.coverage, "contended": 0}
-    return replace(period, workload=workload, late_ns=late_ns, coverage=coverage)
+    return replace(period, workload=workload, late_ns=late_ns)
 
 
 def _on_used_cluster(plan: Plan, period: Scenario, bounds: Bounds) -> Scenario:

@@ -1,5 +1,7 @@
 """A search reaches its races without waiting for a lease, and shows its progress within a period."""
 
+from functools import partial
+
 import msgspec
 import pytest
 
@@ -51,3 +53,15 @@ def test_a_growing_history_is_counted_once_wherever_it_ends(tmp_path):
         counts.history.write_bytes(content[:end])
         counts.update()
     assert (counts.faults, counts.calls, counts.move) == (1, 2, "kill-leader")
+
+
+def test_clients_that_have_not_met_in_the_first_seconds_do_not_end_the_search(monkeypatch):
+    run, fine = scripted_search.Executor.run, stories.fine
+
+    async def without_rivals_at_first(executor, case, *arguments, **options):
+        monkeypatch.setattr(stories, "fine", fine if executor.periods else partial(stories.turn, 0))
+        return await run(executor, case, *arguments, **options)
+
+    monkeypatch.setattr(scripted_search.Executor, "run", without_rivals_at_first)
+    result, names = scripted_search.search(periods=2)
+    assert (result.exit_code, len(names)) == (0, 3)
