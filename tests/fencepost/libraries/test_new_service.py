@@ -3,6 +3,7 @@
 import runpy
 
 import pytest
+import yaml
 
 from tests.fencepost.typed import fencepost
 
@@ -26,3 +27,10 @@ def test_the_adapter_names_the_given_files(tmp_path, files, folder, named):
 def test_a_missing_file_is_refused(tmp_path):
     done = fencepost("new", "service", "my-lock", "--compose", "absent.yaml", cwd=tmp_path)
     assert (done.returncode, "absent.yaml" in done.stderr, list(tmp_path.iterdir())) == (254, True, [])
+
+
+@pytest.mark.parametrize("kind", ["service", "library"])
+def test_the_example_scenario_tries_each_rule_of_a_lock(tmp_path, kind):
+    fencepost("new", kind, "my-lock", cwd=tmp_path)
+    assert yaml.safe_load((tmp_path / "my_lock.yaml").read_text())["workload"]["rules"]
+    assert fencepost("validate", "my_lock.yaml", cwd=tmp_path).returncode == 0
