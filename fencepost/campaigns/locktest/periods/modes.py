@@ -57,15 +57,16 @@ class Mode:
 _OUTAGES = kinds.KILL, kinds.PARTITION, kinds.PAUSE
 _SLOW_OUTAGES = *_OUTAGES, *SLIGHT
 _UNSYNCED = kinds.POWER_CUT, kinds.DISK_STALL
-#: Measures a failover for each kind, and waits for no lease. The other modes need that time to judge an outage.
-FIRST_FAILOVERS = Mode(kinds.FAILOVERS, 2, _OUTAGES)
+#: Measures the failovers after a crash and after silence, which the other modes need to judge an outage. Holders renew
+#: or abandon short leases meanwhile. It has no cut, since a cut would outlast them, and delay the first race.
+FIRST_FAILOVERS = Mode(kinds.FAILOVERS, 2, (kinds.KILL, kinds.PAUSE), brief_lease=True)
 #: Its cuts outlast the lease, while holders renew and check.
 FAILOVERS = Mode(kinds.FAILOVERS, 5, _SLOW_OUTAGES, brief_lease=True)
 CRASHES = Mode(kinds.CRASHES, 40, (kinds.KILL,), rate=FULL_RATE)
 #: Ends once each of the `race_scripts` has run.
 RACES = Mode(
     kinds.RACES,
-    85,
+    100,
     (kinds.KILL, kinds.PARTITION, kinds.STOP, kinds.CLOCK, kinds.STALL, *_UNSYNCED, *SLIGHT),
     failovers=34,
 )
@@ -100,7 +101,7 @@ VARIANTS = _of_handovers(kinds.VARIANTS, 60, 8)
 _PLAIN = ROTATIONS, SITUATIONS, CRASHES
 #: A search runs the opening, and then repeats the lap. Modes for one sort of cluster stay together, since there may be
 #: room for only one.
-OPENING = RACES, FAILOVERS, LEASES, LAPSES, *_PLAIN
+OPENING = RACES, LAPSES, LEASES, FAILOVERS, *_PLAIN
 LAP = COMPOSED, EXPIRIES, RACES, LEASES, EPOCHS, HINDRANCES, EPOCHS, HINDRANCES, *_PLAIN, *_PLAIN
 
 

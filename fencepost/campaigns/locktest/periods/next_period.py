@@ -2,7 +2,7 @@
 
 1. The search begins with a brief period without faults, to see that the lock works at all.
 2. Until a failover has been measured, a period has only whole failovers.
-3. Then the periods follow the order of `modes`. The first races leave time to see a lease expire.
+3. Then the periods follow the order of `modes`.
 4. After a period with a short lease, one without faults demands the keys that were abandoned.
 """
 
@@ -37,8 +37,6 @@ RANDOM_FAULTS = "random faults"
 CLUSTER_PERIODS_MAX = 25
 #: A violation shows only when its period is judged.
 PERIOD_S_MAX = 150
-#: The time to start a period's clients, read its keys back and judge it.
-PERIOD_OVERHEAD_S = 8
 
 
 @dataclass(slots=True, eq=False)
@@ -110,9 +108,7 @@ class Chooser:
         """Return a period of at most `seconds`, without the `skipped` moves. It prefers kinds that are untried."""
         tried = self._totals.faults
         draws = self._draws(cluster, number)
-        mode = self._next_mode(cluster, number, seconds)
-        if mode is modes.RACES and modes.FAILOVERS in self.due and not cluster.is_trial:
-            seconds -= self._short_leases_s
+        mode = self._next_mode(cluster, number)
         # A replay must have all its kinds in time, or it would show nothing.
         untried = [kind for kind in cluster.kinds if self._replays and kind not in tried]
         drawn = *mode.draw_kinds(cluster.kinds, draws, tried), *self._totals.in_doubt(), *untried
@@ -138,16 +134,15 @@ class Chooser:
             return suspects
         return self._totals.races.deal(named, skipped, draws)
 
-    def _next_mode(self, cluster: Cluster, number: int, seconds: float) -> Mode:
+    def _next_mode(self, cluster: Cluster, number: int) -> Mode:
         if cluster.is_trial and number == 1 and self._suspect is not None:
             return self._suspect
         if not outages(cluster.kinds):
             self._drop_failovers()
         elif not self.measurements.has_failover:
-            # A replay, or a search of so many periods, may end before the short leases would come.
+            # A replay, or a search of so many periods, may end before a cut would outlast a lease.
             search = self._plan.subject.spec.search
-            is_open_ended = not (self._replays or (search and search.periods))
-            if is_open_ended and seconds >= 2 * self._short_leases_s:
+            if not (self._replays or (search and search.periods)):
                 return modes.FIRST_FAILOVERS
             self._drop_failovers()
             return modes.FAILOVERS
@@ -159,12 +154,6 @@ class Chooser:
 
     def _drop_failovers(self) -> None:
         self.due = [mode for mode in self.due if mode != modes.FAILOVERS]
-
-    @property
-    def _short_leases_s(self) -> float:
-        """About how long three failovers with short leases take, and the demand of their abandoned keys."""
-        lease_s = 2 * self._plan.subject.spec.lease_ms / 1000
-        return 3 * self.measurements.usual_failover_s + 2 * (lease_s + PERIOD_OVERHEAD_S)
 
     def _fitting(self, order: Sequence[Mode]) -> list[Mode]:
         return [mode for mode in order if mode.nodes_min <= len(self._plan.nodes)]

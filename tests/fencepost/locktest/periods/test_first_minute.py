@@ -14,32 +14,35 @@ from tests.fencepost.locktest import stories
 from tests.fencepost.locktest.periods import scripted_search
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 
-MEASURING, RACES, SHORT_LEASES = (kinds.FAILOVERS, False), (kinds.RACES, False), (kinds.FAILOVERS, True)
 
-
-@pytest.mark.parametrize(
-    ("seconds", "count", "expected"),
-    [
-        (600, None, [MEASURING, RACES, SHORT_LEASES]),
-        (70, None, [MEASURING, RACES, SHORT_LEASES]),
-        (30, None, [SHORT_LEASES]),
-        (600, 2, [SHORT_LEASES, RACES]),
-    ],
-)
-def test_races_come_before_short_leases_if_both_fit(seconds, count, expected, monkeypatch):
-    walks, run = [], scripted_search.Executor.run
+def noted_periods(monkeypatch, count, **options):
+    """Return the scenarios of a search's first periods with faults."""
+    scenarios, run = [], scripted_search.Executor.run
 
     def noting(executor, case, *arguments, **options):
-        nonlocal seconds
-        for walk in case.scenario.nemesis:
-            walks.append((dict(walk.options)["steps"], case.scenario.workload.lease_ms < 1000 * periods.LEASE_S))
-            seconds -= walk.for_ns / 1e9
+        scenarios.extend([case.scenario] if case.scenario.nemesis else [])
         return run(executor, case, *arguments, **options)
 
     monkeypatch.setattr(scripted_search.Executor, "run", noting)
-    monkeypatch.setattr(Searcher, "_spare_s", lambda _: seconds * (len(walks) < len(expected)))
-    scripted_search.search(periods=count)
-    assert walks == expected
+    monkeypatch.setattr(Searcher, "_spare_s", lambda _: 140 * (len(scenarios) < count))
+    scripted_search.search(**options)
+    return scenarios
+
+
+def test_the_first_failovers_abandon_short_leases_and_have_no_cut_that_would_outlast_them(monkeypatch):
+    first, races, lapses = noted_periods(monkeypatch, 3, periods=None)
+    assert first.workload.lease_ms < 1000 * periods.LEASE_S
+    assert first.workload.overrun == periods.ABANDONED_SHARE
+    assert set(first.nemesis[0].named_kinds) == {kinds.KILL, kinds.PAUSE}
+    steps = [scenario.nemesis[0].given()["steps"] for scenario in (first, races, lapses)]
+    assert steps == [kinds.FAILOVERS, kinds.RACES, kinds.LAPSES]
+
+
+def test_a_search_of_so_many_periods_lets_its_first_cut_outlast_a_lease(monkeypatch):
+    first, races = noted_periods(monkeypatch, 2, periods=2)
+    assert first.workload.lease_ms < first.workload.hold_ms[1]
+    assert kinds.PARTITION in first.nemesis[0].named_kinds
+    assert races.nemesis[0].given()["steps"] == kinds.RACES
 
 
 def test_a_growing_history_is_counted_once_wherever_it_ends(tmp_path):
