@@ -370,12 +370,14 @@ class Scheduler:
 
     async def _check_basics(self) -> None:
         self._state.omissions.select()
-        for launcher in (contextlib.nullcontext(), shared_launcher(fork=False)):
+        for is_repeat in (False, True):
             try:
-                async with launcher:
+                async with shared_launcher(fork=False) if is_repeat else contextlib.nullcontext():
                     answers = await self._executor.basics()
             except Exception as problem:
                 answers = [CheckResult("a free lock", logged(problem, "try"), CheckStatus.UNKNOWN)]
+                if is_repeat:  # a round that says nothing about the lock must not confirm the first one's failures
+                    return
             self._state.log.add_basics(answers)
             if all(one.mark in (CheckStatus.FINE, CheckStatus.NOTE) for one in answers):
                 return

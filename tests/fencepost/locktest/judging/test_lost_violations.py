@@ -148,6 +148,20 @@ def test_two_holders_in_the_first_basic_check_count(tmp_path):
     assert result.exit_code != 0, told(result)
 
 
+@pytest.mark.parametrize("breaks_down", [False, True])
+def test_a_second_round_in_which_fencepost_fails_confirms_no_late_answer(tmp_path, breaks_down):
+    rounds = itertools.count()
+
+    class Late(Executor):
+        async def basics(self):
+            if next(rounds) and breaks_down:
+                raise FileExistsError("the directory of the round")
+            return [CheckResult("a released lock", "was refused", CheckStatus.WRONG, "available")]
+
+    result = library_result(tmp_path, {}, ("try",), Late)
+    assert (result.exit_code, len(result.failures)) == ((2, 0) if breaks_down else (1, 1)), told(result)
+
+
 def test_a_waiter_that_raises_is_an_unexpected_exception_and_keeps_its_id(tmp_path):
     def failure(claim):
         class Raising(Executor):
