@@ -28,6 +28,8 @@ SSH_BUDGET_S = 30.0
 
 #: These change the route to a host, and our connections lack them.
 _UNSUPPORTED = ("BindAddress", "BindInterface", "ProxyUseFdpass")
+#: For these, `none` is a name like any other.
+_NAMES = ("user", "hostname", "hostkeyalias")
 #: What paramiko may read differently from ssh: conditions, other files, tokens, quotes, and comments after a value.
 _NEEDS_SSH = re.compile(r"""(?i)^(match|include|canonical|proxycommand)|[#%$"'\\]""")
 _DEFAULT_KNOWN_HOSTS = re.compile(r"(?P<file>.*/\.ssh/known_hosts) (?P=file)2")
@@ -74,7 +76,7 @@ def _read_plain(path: Path, alias: str) -> Options:
 
 
 def _fields(options: Options, alias: str) -> dict[str, Any]:
-    first = {name: values[0] for name, values in options.items() if values[0].lower() != "none"}
+    first = {name: values[0] for name, values in options.items() if name in _NAMES or values[0].lower() != "none"}
     if unsupported := [name for name in _UNSUPPORTED if first.get(name.lower(), "no") != "no"]:
         raise ValueError(f"{alias} has {', '.join(unsupported)}, which Fencepost does not support; use a ProxyCommand")
     tokens = _tokens(first, alias)
@@ -86,7 +88,7 @@ def _fields(options: Options, alias: str) -> dict[str, Any]:
         "port": int(tokens["p"]),
         "user": tokens["r"],
         "key": next(filter(os.path.isfile, keys), None),
-        "known_hosts": known and not _DEFAULT_KNOWN_HOSTS.fullmatch(known) and _path(known.split()[0], tokens),
+        "known_hosts": known and not _DEFAULT_KNOWN_HOSTS.fullmatch(known) and _first_path(known, tokens),
         "host_key_alias": first.get("hostkeyalias"),
         "proxy_jump": _expanded(first.get("proxyjump", ""), tokens),
         "proxy_command": _expanded(first.get("proxycommand", ""), tokens),
@@ -122,6 +124,13 @@ def _expanded(text: str, tokens: dict[str, str]) -> str:
 
 def _path(text: str, tokens: dict[str, str]) -> Path:
     return Path(os.path.expandvars(os.path.expanduser(_expanded(text, tokens)))).absolute()
+
+
+def _first_path(text: str, tokens: dict[str, str]) -> Path:
+    """Return the first of several paths. `ssh -G` drops their quotes, so a space may also be part of one."""
+    words = re.split(" (?=[/~])", text)[0].split(" ")
+    paths = [_path(" ".join(words[:count]), tokens) for count in range(len(words), 0, -1)]
+    return next(filter(os.path.isfile, paths), paths[0])
 
 
 def jump_hosts(host: Host) -> list[Host]:

@@ -57,6 +57,21 @@ def test_a_host_key_alias_decides_which_key_is_accepted(tmp_path):
         policy.missing_host_key(paramiko.SSHClient(), "", other)
 
 
+def test_none_is_a_name_for_a_user_and_switches_a_proxy_off(tmp_path):
+    (host,) = load(tmp_path, "HostName 192.0.2.1\nUser none\nProxyJump none\n")
+    assert (host.user, jump_hosts(host)) == ("none", [])
+
+
+@pytest.mark.parametrize(
+    ("files", "first"),
+    [('"{0}/new hosts"', "new hosts"), ('"{0}/new hosts" {0}/known', "new hosts"), ("{0}/known other", "known")],
+)
+def test_the_first_known_hosts_file_may_have_a_space_in_its_path(tmp_path, files, first):
+    (tmp_path / "known").touch()
+    (host,) = load(tmp_path, f"HostName 192.0.2.1\nUserKnownHostsFile {files.format(tmp_path)}\n")
+    assert host.known_hosts == tmp_path / first
+
+
 @pytest.mark.parametrize("config", ["Port many", "Host", "BindInterface wg0", "ProxyCommand x %z", "Include {}/config"])
 def test_a_broken_configuration_is_bad_input(tmp_path, config):
     with pytest.raises(ScenarioError, match="OpenSSH"):
