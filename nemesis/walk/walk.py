@@ -59,6 +59,8 @@ SETTLE_S = 0.5
 HANDOVERS = 2
 #: After so many draws of skipped moves in a row, the decks have no other.
 DRAWS_MAX = 50
+#: Comes between the rounds of repeated moves. A snapshot is damaged only by chance, so each round needs its own.
+_WARM_UP = "warm-up"
 
 
 class _Absence(NamedTuple):
@@ -140,12 +142,14 @@ class Walk:
         end_s = now_s() + self._spec.for_ns / 1e9
         async with self._tasks:
             await self._slow_down()
-            # A handover sets up its own keys.
-            if going and set(self._repeated).difference(handovers.HANDOVERS):
+            if going and self._needs_warm_up:
                 await self._warm_up()
                 end_s = now_s() + self._spec.for_ns / 1e9
             upcoming = self._moves()
             while going and (now_s() < end_s or self._owes_measurement()) and (move := next(upcoming, None)):
+                if move == _WARM_UP:
+                    await self._warm_up()
+                    continue
                 epoch = epoch_of(move)
                 going = await self._goes_on(self._race(move) if epoch is None else self._epoch(epoch))
             for _ in range(HANDOVERS):
@@ -157,6 +161,10 @@ class Walk:
         await self._waits.await_survivors()
         return serving
 
+    @property
+    def _needs_warm_up(self) -> bool:
+        return not set(self._repeated).issubset(handovers.HANDOVERS)  # a handover sets up its own keys
+
     async def _warm_up(self) -> None:
         """Give a replay's fresh cluster what a search's has: held keys, and a snapshot that was taken amid writes."""
         self._load.burst(FULL_RATE)
@@ -166,7 +174,7 @@ class Walk:
     def _moves(self) -> Iterator[str]:
         if self._repeated:
             yield from self._races.lead_in(self._repeated)
-            yield from itertools.cycle(self._repeated)
+            yield from itertools.cycle((*self._repeated, _WARM_UP) if self._needs_warm_up else self._repeated)
         elif self._race_deck:
             yield from [race for race in self._race_deck if name_of(race) not in self._skipped] or self._race_deck
         else:

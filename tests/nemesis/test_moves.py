@@ -57,3 +57,11 @@ def test_only_a_replay_writes_at_full_rate_before_its_first_move(moves):
     cluster.burst = lambda rate: cluster.moves or rates.append(rate)
     assert cluster.walked(KINDS, 1, moves=moves).moves
     assert rates == [FULL_RATE] * len(moves)
+
+
+def test_each_round_of_a_replay_follows_its_own_burst_of_writes():
+    cluster, bursts = Cluster(probed=True), []
+    cluster.burst = lambda rate: rate == FULL_RATE and bursts.append(len(cluster.moves))
+    moves = cluster.walked(KINDS, 60, steps="races", moves=["restart-voters", "lose-new-leader"]).moves
+    assert moves[:3] == ["depose-unawares", "restart-voters", "lose-new-leader"]
+    assert bursts[:3] == [0, 3, 5]
