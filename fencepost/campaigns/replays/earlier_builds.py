@@ -7,6 +7,7 @@ its own record shows that it had the earlier code.
 
 from __future__ import annotations
 
+import itertools
 import shutil
 import tempfile
 import time
@@ -90,11 +91,13 @@ class Comparison:
         with tempfile.TemporaryDirectory(prefix=".trials-", dir=self.scratch, ignore_cleanup_errors=True) as store:
             earlier = _on_build_of(example, self.replay, Path(store, "project").absolute())
             run_s = 0.0
+            # Only the last move is evidence. Alone it has the most chances, but it may need those before it.
+            variants = itertools.cycle((_with_last_move(earlier), earlier))
             for seed in range(earlier.seed, earlier.seed + (SAMPLE if self.bug.seen else MOVES_RUNS_MAX)):
                 if time.monotonic() + run_s >= self.until:
                     break
                 with terminable(SIGNALS), layout.keeping_latest():
-                    ran = Attempt(self.bug, Path(store), self.until).run(replace(earlier, seed=seed))
+                    ran = Attempt(self.bug, Path(store), self.until).run(replace(next(variants), seed=seed))
                 if isinstance(ran, str):
                     self.say(f"the earlier build cannot run ({ran})")
                     break
@@ -109,6 +112,15 @@ class Comparison:
                 if trial.shown is Shown.NOTHING and self.bug.seen:  # one that has never failed may be unable to
                     shown = Shown.NOTHING
         return shown
+
+
+def _with_last_move(replay: Scenario) -> Scenario:
+    """Return a replay that repeats only the last of its moves. A story stays as it is."""
+    faults = []
+    for fault in replay.nemesis:
+        options = tuple((name, fault.listed(name)[-1:] if name == REPEATED else value) for name, value in fault.options)
+        faults.append(replace(fault, options=options))
+    return replace(replay, nemesis=tuple(faults))
 
 
 def _is_in_own_move(replay: Scenario, run: Outcome) -> bool:

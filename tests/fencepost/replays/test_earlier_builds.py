@@ -130,3 +130,15 @@ def test_repeated_moves_are_evidence_only_if_the_last_one_fails(at_s, fails, tmp
     comparison = earlier_builds.Comparison(replay, Reproduces(), tmp_path, math.inf, print)
     with mock.patch.object(Attempt, "run", side_effect=[Ran(Trial(run, FAILS), 1), "no network"]):
         assert bool(comparison.added_to(Needs(), {"a": build(run.folder.path)}).fails_beside) is fails
+
+
+def test_the_earlier_build_gets_the_last_move_alone_and_all_moves_in_turn(tmp_path):
+    moves = "kill-all", "pause-leader"
+    run = failed_campaign.outcome(tmp_path, Story(), "moves")
+    walk = FaultSpec("random", options=(("moves", moves), ("pace", "cluster")))
+    replay = dataclasses.replace(run.scenario, nemesis=(walk,), deployment=Deployment())
+    comparison = earlier_builds.Comparison(replay, Reproduces(), tmp_path, math.inf, print)
+    with mock.patch.object(Attempt, "run", side_effect=[*[Ran(Trial(run, PASSES), 1)] * 2, "no network"]) as runs:
+        comparison.added_to(Needs(), {"a": build(run.folder.path)})
+    options = [call.args[0].nemesis[0].given() for call in runs.call_args_list]
+    assert options == [{"moves": some, "pace": "cluster"} for some in (moves[1:], moves, moves[1:])]
