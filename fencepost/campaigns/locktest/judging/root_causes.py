@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby, islice
 
 from checker import Finding
-from checker.claims import client_exits, log_messages, mutual_exclusion, node_exits
+from checker.claims import availability, client_exits, log_messages, mutual_exclusion, node_exits
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.service.outages import HELD_IN_PLACE, OUTAGE
 from checker.severity import is_safety
@@ -109,10 +109,14 @@ def _follows(finding: Finding, worse: Finding) -> bool:
         return True
     if worse.data.get("kind") == client_exits.KIND:  # the lock must go on serving the others
         return False
-    since_s = min((one.invoked_s for one in worse.operations), default=worse.data.get("exited_s", 0))
-    later = not finding.operations or any((one.completed_s or since_s) >= since_s for one in finding.operations)
     same_lock = finding.key == worse.key or None in (finding.key, worse.key)
-    return same_lock and later and not is_safety(finding.claim) and finding.claim != node_exits.CLAIM
+    is_milder = not is_safety(finding.claim) and finding.claim != node_exits.CLAIM
+    return same_lock and is_milder and _is_later(finding, worse)
+
+
+def _is_later(finding: Finding, other: Finding) -> bool:
+    since_s = min((one.invoked_s for one in other.operations), default=other.data.get("exited_s", 0))
+    return not finding.operations or any((one.completed_s or since_s) >= since_s for one in finding.operations)
 
 
 def blame_of(attempt: Attempt, finding: Finding) -> Blame:
@@ -212,15 +216,17 @@ def _with_ending(cause: Cause, finding: Finding) -> Cause:
 def in_search(attempt: Attempt, *, used_cluster: bool) -> dict[Cause, Finding]:
     """Return the causes of a period. A `used_cluster` has had faults in earlier periods.
 
-    A lock that is unsafe under load alone has another bug than one that loses a race after a fault.
+    A lock that is unsafe under load alone has another bug than one that loses a race after a fault. A cluster that has
+    lost writes has lost releases too, of any key. As a bug of its own, that would be known, and hide other stuck locks.
     """
     first = min((fault.start for fault in attempt.evidence.timeline.with_attempts().faults), default=None)
-    unsafe = (finding for finding in attempt.violations if is_safety(finding.claim))
+    unsafe = [finding for finding in attempt.violations if is_safety(finding.claim)]
     faultless = not used_cluster and (first is None or any(_ended_before(finding, first) for finding in unsafe))
     circumstance = BEFORE_ANY_FAULT if faultless else AFTER_A_FAULT
     return {
         cause._replace(circumstance=circumstance) if cause.safety else cause: finding
         for cause, finding in causes_of(attempt).items()
+        if not (cause.claim == availability.CLAIM and any(_is_later(finding, one) for one in unsafe))
     }
 
 

@@ -30,6 +30,7 @@ from fencepost.scenario import Scenario
 from nemesis.kinds import RANDOM, REPEATED, SKIP
 from nemesis.walk.move_names import kinds_of
 from nemesis.walk.moves import outages
+from nemesis.walk.race_scripts import MEASURING, NEEDS
 
 #: The row of the periods with faults in the table of guarantees.
 RANDOM_FAULTS = "random faults"
@@ -80,6 +81,8 @@ class Chooser:
         self.measurements = Measurements(declared_s=plan.base.recovery_ns / 1e9)
         self.store = StoreFaults(plan)
         self._has_repeated_stores = False
+        #: The scripts that had begun when a bug ended their period. Its sequel repeats only the one that measures.
+        self._played: set[str] = set()
         #: The modes that come next. Each cluster takes the first of its own sort.
         self.due = self._fitting(modes.opening(has_store=bool(self.store.members), has_leader=bool(plan.roles)))
         if replays and totals.races.best:  # they have shown its bug
@@ -118,7 +121,8 @@ class Chooser:
         sized = replace(mode, seconds=round(min(left_s, wanted_s, PERIOD_S_MAX)))
         scenario = periods.draw(self._plan, named, draws, self.measurements.bounds(named, self.boot_s), sized)
         scenario = self._totals.situations.deal(self._plan, replace(scenario, name=_name(cluster, number)), draws)
-        scenario = periods.with_moves(scenario, SKIP, sorted(skipped))
+        played = self._played - {MEASURING} if mode is modes.RACES and not cluster.is_trial else ()
+        scenario = periods.with_moves(scenario, SKIP, sorted({*skipped, *played}))
         if mode is modes.COMPOSED:
             scenario = periods.with_moves(scenario, REPEATED, self._races(cluster, named, skipped, draws))
         if not named:  # a replay of a bug that needs only load
@@ -186,6 +190,8 @@ class Chooser:
         if period.mode is modes.STORES and self.store.owed(cluster.kinds) and not self._has_repeated_stores:
             self._has_repeated_stores = True  # a bug or a skipped fault has cut it short
             self.due.insert(0, modes.STORES)
+        if period.mode is modes.RACES and not cluster.is_trial:
+            self._continue_scripts(attempt)
         if period.mode is not None:
             cluster.abandoned.add(attempt, random.Random(f"{attempt.case.scenario.seed}/abandoned"))
             cluster.mode = period.mode
@@ -196,6 +202,17 @@ class Chooser:
             self._has_stuck_key = True
         elif period.shows_expiry and not (attempt.doubts or attempt.gap):
             self._has_shown_expiry = True
+
+    def _continue_scripts(self, attempt: Attempt) -> None:
+        """Let the scripts that a bug has kept from running come next, or it would hide the bugs that they show."""
+        (walk,) = attempt.case.scenario.nemesis
+        begun = recorded_moves.names(attempt) - self._played
+        self._played |= begun
+        left = NEEDS.keys() - {*self._played, *walk.listed(SKIP)}
+        if attempt.violations and begun and any(NEEDS[name].issubset(walk.named_kinds) for name in left):
+            self.due.insert(0, modes.RACES)
+        else:
+            self._played = set()
 
     def _draws(self, cluster: Cluster, number: int) -> random.Random:
         return random.Random(f"{self._plan.base.seed}/search/{cluster.number}/{number}")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, replace
 
-from checker.history import NEMESIS
+from checker.history import NEMESIS, Event
 from checker.severity import proves_itself
 from checker.timeline import NANOSECONDS
 from fencepost.campaigns.locktest.judging.attempt import Attempt
@@ -52,11 +52,19 @@ class RecordedMoves:
         )
 
 
+def _announced(attempt: Attempt) -> list[Event]:
+    return [event for event in attempt.evidence.history.events if event.process == NEMESIS and event.f == MOVE]
+
+
+def names(attempt: Attempt) -> set[str]:
+    """Return the names of all moves that a period has begun."""
+    return {name_of((event.value or {})[MOVE]) for event in _announced(attempt)}
+
+
 def until(attempt: Attempt, time_s: float = math.inf) -> RecordedMoves | None:
     """Return the last moves that a period had begun by a time; None if it had begun none."""
     events = attempt.evidence.history.events
-    moves = (event for event in events if event.process == NEMESIS and event.f == MOVE)
-    begun = [event for event in moves if event.time <= time_s * NANOSECONDS]
+    begun = [event for event in _announced(attempt) if event.time <= time_s * NANOSECONDS]
     if not begun:
         return None
     struck_s = (fault.start_s for fault in attempt.evidence.timeline.faults if fault.start > begun[-1].index)

@@ -3,7 +3,6 @@
 from functools import partial
 
 import msgspec
-import pytest
 
 from fencepost.campaigns.locktest.periods import periods
 from fencepost.campaigns.locktest.periods.running_counts import RunningCounts

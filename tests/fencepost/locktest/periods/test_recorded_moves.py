@@ -70,19 +70,51 @@ def test_a_violation_before_any_fault_needs_no_move():
     assert not searched(Story(before=made("kill-all") + TWO_HOLDERS)).failures[0].needs.move
 
 
-def test_each_move_keeps_its_own_example_and_is_then_avoided(monkeypatch):
-    skipped, run = [], scripted_search.Executor.run
+@pytest.fixture
+def walks(monkeypatch):
+    """The walks of the periods that have run."""
+    noted, run = [], scripted_search.Executor.run
 
     def noting(executor, case, *arguments, **options):
-        skipped.extend(walk.listed("skip") for walk in case.scenario.nemesis)
+        noted.extend(case.scenario.nemesis)
         return run(executor, case, *arguments, **options)
 
     monkeypatch.setattr(scripted_search.Executor, "run", noting)
+    return noted
+
+
+def test_the_scripts_that_a_bug_has_kept_from_running_come_next(walks):
+    unsafe = Story(during=made("depose-unawares+ask", "restart-voters", "lose-new-leader"), after=TWO_HOLDERS)
+    searched(Story(), unsafe, Story(during=made("depose-unawares+ask", "crash-under-load")), Story(), keep_going=True)
+    assert [walk.given()["steps"] for walk in walks[1:]] == ["races", "races", "lapses"]
+    assert walks[2].listed("skip") == ("lose-new-leader", "restart-voters")
+
+
+def test_a_bug_that_ends_each_period_in_its_first_script_does_not_keep_the_search_there(walks):
+    searched(Story(), *[Story(during=made("depose-unawares+ask"), after=CRASH)] * 3, keep_going=True)
+    assert [walk.given()["steps"] for walk in walks[1:]] == ["races", "races", "lapses"]
+
+
+REFUSALS = f"1 acquire k7 {stories.TERMS}\n1 fail held\n" * 4
+RELEASED = "0 acquire k7 lease_ms=3000 wait_ms=1000\n0 ok\n0 release k7\n0 ok\n"
+STUCK = f"{RELEASED}{REFUSALS}@ {{t+1.5}}\n{REFUSALS}@ {{t+20}}\n{REFUSALS}"
+
+
+def test_a_stuck_lock_is_a_bug_of_its_own_unless_it_follows_a_safety_violation():
+    def claims(*periods):
+        return {part.claim for part in searched(*periods, keep_going=True).parts}
+
+    unsafe, stuck = Story(during=TWO_HOLDERS, after=STUCK), Story(after=STUCK)
+    assert "available" not in claims(unsafe, unsafe)
+    assert "available" in claims(unsafe, stuck, stuck)
+
+
+def test_each_move_keeps_its_own_example_and_is_then_avoided(walks):
     periods = (Story(during=made(move), after=TWO_HOLDERS) for move in ("kill-all", "kill-leader"))
     result = searched(*periods, keep_going=True, skip=("jump-clock",))
     assert (len(result.failures), len({part.id for part in result.parts})) == (1, 2)
     assert {repeated(result, part) for part in result.parts} == {("kill-all",), ("kill-leader",)}
-    assert skipped == [("jump-clock",), ("jump-clock", "kill-all")]
+    assert [walk.listed("skip") for walk in walks] == [("jump-clock",), ("jump-clock", "kill-all")]
 
 
 def test_a_suite_passes_the_known_moves_to_their_scenario_s_search(tmp_path):
