@@ -51,7 +51,7 @@ class Promise(Enum):
     LATE_RELEASE = "late-release", "a former holder's release spares the next", "late releases"
     LATE_RENEWAL = "late-renewal", "a former holder's renewal spares the next", "late renewals"
     OLD_EXPIRY = "old-expiry", "a former holder's expiry spares the next", "the expiry of a released lease"
-    LOSS_NOTICED = "loss-noticed", "a former holder is told of its loss", "loss detection"
+    LOSS_NOTICED = "loss-noticed", "a former holder is told of its loss", "checks by a former holder"
     TOKENS = "tokens", "fencing tokens grow", "fencing tokens"
     MINORITY = "minority", "a minority of the nodes grants nothing", "grants by a minority"
     KILLS = "kills", "a lock survives the kill of a node", "", Row.KILLS
