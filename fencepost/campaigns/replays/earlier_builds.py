@@ -21,6 +21,7 @@ import checker
 from checker.severity import is_safety
 from checker.timeline import NANOSECONDS
 from checker.verdict import Verdict
+from cluster.plurals import counted
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.replays.reduction.trials import Attempt
@@ -28,7 +29,7 @@ from fencepost.campaigns.replays.trial import Shown
 from fencepost.findings.sightings import have_same_code
 from fencepost.results.bugs.needs import Needs
 from fencepost.results.diagnosis.first_violations import shown_s
-from fencepost.results.evidence import SAMPLE
+from fencepost.results.evidence import ReplayCounts, Risk
 from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.interrupts import SIGNALS, terminable
 from fencepost.runs.provenance import containers
@@ -40,8 +41,7 @@ from nemesis.kinds import REPEATED
 from nemesis.walk.move_names import MOVE
 
 #: A race without a story often needs several runs, and only one that fails is evidence.
-MOVES_RUNS_MAX = 10
-_RESULTS = {Shown.SAME_BUG: "it fails there too", Shown.NOTHING: "it passes there, so this is another bug"}
+RUNS_MAX = 10
 
 
 def at_hand(examples: Mapping[str, Path], now: RunFolder) -> dict[str, RunFolder]:
@@ -76,24 +76,40 @@ class Comparison:
 
     def added_to(self, needs: Needs, builds: Mapping[str, RunFolder]) -> Needs:
         """Return the needs with the replay's result on each build. Raises KeyboardInterrupt, OSError."""
-        shown: dict[str, Shown] = {}
+        shown: dict[str, ReplayCounts] = {}
         for name, example in builds.items():
             twin = next((other for other in shown if have_same_code(builds[other], example)), None)
             shown[name] = shown[twin] if twin else self._on(example)
-            self.say(f"on the build that first showed {name}: {_RESULTS.get(shown[name], 'no evidence either way')}")
-        fails = tuple(name for name in shown if shown[name] is Shown.SAME_BUG)
-        passes = tuple(name for name in shown if shown[name] is Shown.NOTHING)
+            self.say(f"on the build that first showed {name}: {self._describe(shown[name])}")
+        fails = tuple(name for name in shown if shown[name].failures)
+        # Too few clean runs count too: a new bug that is reported in error costs less than one that is hidden.
+        passes = tuple(name for name in shown if shown[name].clean)
         return replace(needs, fails_beside=fails, passes_beside=passes)
 
-    def _on(self, example: RunFolder) -> Shown:
-        """Return SAME_BUG if a run shows the bug, NOTHING if one of a story is clean, and otherwise NO_VERDICT."""
-        shown = Shown.NO_VERDICT
+    @property
+    def _runs_needed(self) -> int:
+        """The clean runs that are no luck, given how often the replay has failed."""
+        return ReplayCounts(self.bug.seen, self.bug.runs).runs_left(Risk.ONCE) or RUNS_MAX
+
+    def _describe(self, runs: ReplayCounts) -> str:
+        if runs.failures:
+            return "it fails there too"
+        if not runs.clean:
+            return "no evidence either way"
+        passed = f"it passed {counted(runs.clean, 'run')} there"
+        if runs.clean < self._runs_needed:
+            return f"{passed}, of the {self._runs_needed} that would rule out luck; it counts as another bug"
+        return f"{passed}, so this is another bug"
+
+    def _on(self, example: RunFolder) -> ReplayCounts:
+        """Return one failure if a run shows the bug, and otherwise the clean runs of a story."""
+        clean = 0
         with tempfile.TemporaryDirectory(prefix=".trials-", dir=self.scratch, ignore_cleanup_errors=True) as store:
             earlier = _on_build_of(example, self.replay, Path(store, "project").absolute())
             run_s = 0.0
             # Only the last move is evidence. Alone it has the most chances, but it may need those before it.
             variants = itertools.cycle((_with_last_move(earlier), earlier))
-            for seed in range(earlier.seed, earlier.seed + (SAMPLE if self.bug.seen else MOVES_RUNS_MAX)):
+            for seed in range(earlier.seed, earlier.seed + min(RUNS_MAX, self._runs_needed)):
                 if time.monotonic() + run_s >= self.until:
                     break
                 with terminable(SIGNALS), layout.keeping_latest():
@@ -108,10 +124,10 @@ class Comparison:
                     self.say("the earlier build could not be restored exactly")
                     break
                 if trial.shown is Shown.SAME_BUG and _is_in_own_move(self.replay, trial.outcome):
-                    return Shown.SAME_BUG
+                    return ReplayCounts(failures=1, chances=clean + 1)
                 if trial.shown is Shown.NOTHING and self.bug.seen:  # one that has never failed may be unable to
-                    shown = Shown.NOTHING
-        return shown
+                    clean += 1
+        return ReplayCounts(clean=clean)
 
 
 def _with_last_move(replay: Scenario) -> Scenario:

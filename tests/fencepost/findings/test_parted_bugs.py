@@ -11,11 +11,12 @@ import pytest
 from cluster.container_spec import Deployment
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.bug_stories import Shrinker
-from fencepost.campaigns.replays import Shown, earlier_builds
+from fencepost.campaigns.replays import earlier_builds
 from fencepost.campaigns.replays.reduction import stored
 from fencepost.gates.suites.early_filing import EarlyFiling, NewBugs
 from fencepost.gates.suites.findings_update import conclude
 from fencepost.results.bugs.bug_marks import of_diagnosis
+from fencepost.results.evidence import ReplayCounts
 from fencepost.runs.analysis import stored_bugs
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import read
@@ -29,6 +30,8 @@ workload: {lease: 6s, steps: [{id: take, client: 0, do: acquire}, {after: hit, c
 nemesis: [{id: hit, fault: pause, target: n1, after: take, for: 1s}]
 reproduces: {checks: [mutual-exclusion], seen: 3 of 3}
 """
+
+FAILS, PASSES = ReplayCounts(1, 1), ReplayCounts(clean=3)
 
 
 @pytest.fixture
@@ -67,8 +70,8 @@ def night(tmp_path, monkeypatch):
 
 def test_a_commit_s_bug_is_new_once_and_outlives_the_fix_of_the_known_one(night, tmp_path):
     (a,), _ = night({})
-    (b,), _ = night({a: Shown.NOTHING})
-    assert night({a: Shown.NOTHING, b: Shown.SAME_BUG}) == ([], [])
+    (b,), _ = night({a: PASSES})
+    assert night({a: PASSES, b: FAILS}) == ([], [])
     assert night({}, fixed=[a]) == ([], [a])
     assert night({}, fixed=[a]) == ([], [])
     assert [read(tmp_path / "findings" / name / "repro.yaml").name for name in (a, b)] == ["story on 1", "story on 2"]
@@ -76,11 +79,11 @@ def test_a_commit_s_bug_is_new_once_and_outlives_the_fix_of_the_known_one(night,
 
 def test_a_symptom_that_outlasts_both_replays_keeps_its_bug_open(night):
     (a,), _ = night({})
-    (b,), _ = night({a: Shown.NOTHING})
+    (b,), _ = night({a: PASSES})
     assert night({}, fixed=[a, b]) == ([], [b])
 
 
-@pytest.mark.parametrize("shown", [Shown.SAME_BUG, Shown.NO_VERDICT, None])
+@pytest.mark.parametrize("shown", [FAILS, ReplayCounts(), None])
 def test_only_a_pass_on_the_earlier_build_makes_a_known_id_new(shown, night):
     (a,), _ = night({})
     assert night({a: shown} if shown else {}) == ([], [])

@@ -18,6 +18,7 @@ from fencepost.campaigns.replays import Shown, Trial, earlier_builds
 from fencepost.campaigns.replays.reduction.trials import Attempt, Ran
 from fencepost.results.bugs.failure import Trigger
 from fencepost.results.bugs.needs import Needs
+from fencepost.results.evidence import ReplayCounts
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.scenario.reproduces import Reproduces
 from nemesis.spec import FaultSpec
@@ -63,7 +64,8 @@ def compared(folder, results, image="1", until=math.inf, signal=None, seen=3):
     builds = {"a": build(folder / "a"), "b": build(folder / "b"), "c": build(folder / "c", "0")}
     replay = dataclasses.replace(scenario(folder, "grant-before-commit", ""), deployment=Deployment())
     with mock.patch.object(Attempt, "run", side_effect=runs):
-        return earlier_builds.Comparison(replay, Reproduces(seen=seen), folder, until, print).added_to(Needs(), builds)
+        bug = Reproduces(seen=seen, runs=seen)
+        return earlier_builds.Comparison(replay, bug, folder, until, print).added_to(Needs(), builds)
 
 
 @pytest.mark.parametrize(
@@ -74,6 +76,8 @@ def compared(folder, results, image="1", until=math.inf, signal=None, seen=3):
         ([OTHER, Shown.DID_NOT_HAPPEN, Shown.NO_VERDICT], {}, Needs()),
         ([PASSES] * 10, {"seen": 0}, Needs()),
         ([*[PASSES] * 5, FAILS], {"seen": 0}, Needs(fails_beside=("a", "b"))),
+        ([*[PASSES] * 4, FAILS], {"seen": 1}, Needs(fails_beside=("a", "b"))),
+        ([*[PASSES] * 3, FAILS], {}, Needs(passes_beside=("a", "b"))),
         ([None], {}, Needs()),
         ([FAILS], {"image": "2"}, Needs()),
         ([FAILS], {"until": 0}, Needs()),
@@ -97,7 +101,7 @@ def test_beside_a_known_bug_each_move_is_compared_even_without_a_story(tmp_path)
     test.stories.earlier = {"known": tmp_path}
     with (
         mock.patch.object(earlier_builds, "at_hand", return_value={"known": None}),
-        mock.patch.object(earlier_builds.Comparison, "_on", side_effect=[FAILS, PASSES]),
+        mock.patch.object(earlier_builds.Comparison, "_on", side_effect=[ReplayCounts(1, 1), ReplayCounts(clean=3)]),
     ):
         found = [part.needs for part in test.reduced([None, None]).parts]
     assert found == [Needs("a", fails_beside=("known",)), Needs("b", passes_beside=("known",))]
