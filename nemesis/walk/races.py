@@ -61,6 +61,8 @@ class Races:
         self._hushed: set[str] = set()
         self._active: dict[Step, Fault] = {}
         self._struck_s = 0.0
+        #: The history position at which the latest wait for a cue began.
+        self._awaited_since = 0
 
     def deck(self) -> list[str]:
         """Return the scripts in their order. Even a short walk measures an election, and then restarts all nodes."""
@@ -85,6 +87,8 @@ class Races:
                 await self._strike(step, calls)
             else:
                 await self._take(step)
+            if not steps and step.verb == do.AWAIT and self._terrain.asks_deposed:
+                await self._ask_survivors()
             if race is SCRIPTS[MEASURING] and step == Step(do.AWAIT, do.SUCCESSOR):
                 self._election_s = now_s() - self._struck_s
         latest_first = list(reversed(self._active))
@@ -189,6 +193,13 @@ class Races:
         else:
             self._load.set_rate(QUIET_RATE if step.argument == do.QUIET else LOW_RATE)
 
+    async def _ask_survivors(self) -> None:
+        """Let the nodes that serve answer for earlier keys. One that returns may repair their damage, or stop them."""
+        away = self._nodes_with(do.OUTAGES)
+        if away and (serving := self._watch.serving_nodes(self._awaited_since, away)):
+            self._load.read_back(serving)
+            await self._watch.until(lambda: not self._load.is_reading, self._election_s)
+
     async def _drain(self, nodes: Collection[str]) -> None:
         """Let the writes at these nodes end. Their next grants are kept."""
         self._hush(nodes)
@@ -210,7 +221,7 @@ class Races:
         return min(WAIT_S_MAX, amount * unit_s)
 
     async def _await(self, cue: str) -> None:
-        away = self._nodes_with(do.OUTAGES)
+        away, self._awaited_since = self._nodes_with(do.OUTAGES), self._watch.position
         self._hush(self._hushed & away)  # a cue is the answer to a write
         if cue == do.SNAPSHOT:
             await asyncio.gather(self._watch.await_grants(2 * MANY_GRANTS, 2 * LOADED_S), asyncio.sleep(LOADED_S))

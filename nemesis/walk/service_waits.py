@@ -50,7 +50,7 @@ class Terrain:
     promises: Promises = field(default_factory=Promises)
     #: Whether a renewal can choose its lease.
     renews_for_longer: bool = False
-    #: Whether a leader that a race has replaced must lead again, and answer for keys.
+    #: Whether nodes answer for keys within a race: those that are left at its end, and a leader that it has replaced.
     asks_deposed: bool = False
 
     @property

@@ -129,3 +129,18 @@ def test_the_node_that_a_race_hit_is_asked_although_it_did_not_lead():
     (node,) = next(spec.target for spec in service.specs if spec.fault == "pause")
     refused = [one.node for one in service.events if (one.f, one.type) == ("acquire", "fail")]
     assert refused[-1] == node
+
+
+@pytest.mark.parametrize(
+    ("move", "asks_deposed", "asked"),
+    [
+        ("lose-new-leader", True, [{"n1", "n3"}]),
+        ("kill leader > await service", True, [{"n2", "n3"}]),
+        ("kill leader > await service", False, []),
+        ("kill leader > await service > wait 0ms", True, []),
+        ("kill all > await grant", True, []),
+    ],
+)
+def test_the_nodes_that_serve_at_the_end_of_a_race_are_asked_before_the_others_return(move, asks_deposed, asked):
+    cluster = Cluster(probed=True).walked(COMPOSED.main, 1, steps="races", moves=[move], asks_deposed=asks_deposed)
+    assert [nodes for nodes, up in cluster.asked if len(up) < 3] == asked
