@@ -286,8 +286,10 @@ async def renew_at_expiry(scene: Scene) -> None:
 
     async def revive(grant: Event) -> None:
         await keys.renew(grant)
-        await asyncio.sleep(lease_s + draws.uniform(0, 2 * ARRIVAL_S))
-        if draws.random() < 1 / 3 or not await keys.renew(grant):
+        renews = draws.random() < 2 / 3
+        # A renewal that is sent just in time is still being stored when the service looks at the lease.
+        await asyncio.sleep(lease_s + draws.uniform(-ARRIVAL_S if renews else 0, 2 * ARRIVAL_S))
+        if not (renews and await keys.renew(grant)):
             await keys.release(grant)
             await keys.take(scene.any_node(), grant.key)
 

@@ -27,6 +27,7 @@ from workloads.interpreter import Interpreter
 from workloads.spec import WorkloadSpec
 
 NODES, CLIENTS, TAKEOVER_S = ("n1", "n2", "n3"), 24, 2
+STORING_S = 0.1
 PROMISES = checker.Promises(tokens="per-key", answers="definite")
 ERROR = Outcome("info", error="timeout")
 
@@ -127,7 +128,7 @@ class Service:
         if f == "release":
             del cache[key]
             self.rows.pop(key, None)
-        else:
+        elif self.defect != "expires during a renewal" or now_s() + STORING_S < cache[key].since_s + cache[key].lease_s:
             cache[key] = Lock(token, lease_ms / 1000, now_s())
             if key in self.rows and self.defect != "forgets a longer lease":
                 self.rows[key].lease_s = lease_ms / 1000

@@ -21,6 +21,7 @@ EXPOSED = [
     ("strand-holders", "serves when replaced", "mutual-exclusion"),
     ("renew-without-store", "ignores a failed renew", "mutual-exclusion"),
     ("renew-without-store", "ignores a failed lost", "answers"),
+    ("expire-together", "expires during a renewal", "mutual-exclusion"),
     ("hand-over-renewed", "forgets renewals", "mutual-exclusion"),
     ("hand-over-extended", "forgets a longer lease", "mutual-exclusion"),
 ]
