@@ -1,7 +1,7 @@
 """Checks that a passing suite actually tested something.
 
-A suite fails as not trustworthy if no run reached a verdict, a run never granted or never released a lock, none of the
-planned faults took effect, or a planted bug (a scenario that expects a violation) was not found.
+A suite fails as not trustworthy if none of its scenarios reached a verdict, a run never granted or never released a
+lock, none of the planned faults took effect, or a planted bug (a scenario that expects a violation) was not found.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.UNMET, Status.COV
 def problems(entries: Sequence[SuiteRun]) -> Iterator[str]:
     """Yield each reason not to trust the suite's result."""
     if not any(entry.status in _VERDICTS for entry in entries):
-        yield "no run reached a verdict"
+        yield "none of the suite's scenarios reached a verdict"  # the replays of its known bugs may have
         return
     unusable = {}
     for entry in entries:
