@@ -14,8 +14,10 @@ from checker.timeline import NANOSECONDS
 from cluster.plurals import counted
 from fencepost.campaigns.locktest.judging.attempt import Attempt
 from fencepost.campaigns.locktest.pages import bug_entries
-from fencepost.campaigns.locktest.periods.recorded_moves import last_composed
+from fencepost.campaigns.locktest.periods import recorded_moves
+from fencepost.campaigns.locktest.periods.recorded_moves import RecordedMoves, last_composed
 from fencepost.campaigns.locktest.periods.reduction import Kinds, Reduction, listed
+from fencepost.campaigns.locktest.periods.search_log import shown_s
 from fencepost.campaigns.locktest.periods.searcher import Searcher
 from fencepost.output.console.progress import about
 from fencepost.results.diagnosis.clusters.cluster import Cluster
@@ -42,7 +44,7 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
         usual_s = searcher.boot_s + reduction.usual_s(searcher.log.seconds)
         if (moves := searcher.log.moves.get((attempt.outcome.folder.path, failure.claim))) is not None:
             replay = moves.replay(f"moves.{failure.id}")
-            rows = [("Moves", f"{', then '.join(map(name_of, moves.moves))}; its replay repeats them")]
+            rows = [("Moves", _moves(moves, failure, attempt))]
         else:
             replay = _replay(scenario, failure.claim, reduction.kinds, usual_s, last_composed(attempt))
             # A period's further symptoms share its replay, although they may have followed later faults.
@@ -60,6 +62,17 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
         schema.write_linked(path, dump_repro(by_claim[min(by_claim, key=worst_first)]))
     totals = searcher.totals
     return replace(result, failures=failures, unconfirmed=unconfirmed, search=totals.figures(), chances=totals.chances)
+
+
+def _moves(moves: RecordedMoves, failure: Failure, attempt: Attempt) -> str:
+    """Describe the moves of a replay. They are those of a period's first violation, whose damage may explain others."""
+    text = f"{', then '.join(map(name_of, moves.moves))}; its replay repeats them"
+    cited = (one for one in attempt.violations if tuple(call.index for call in one.operations) == failure.cited)
+    times_s = [shown_s(attempt, finding) for finding in cited if finding.claim == failure.claim]
+    own = recorded_moves.until(attempt, min(times_s)) if times_s else None
+    if own is None or own.moves == moves.moves:
+        return text
+    return f"{text}. They led to an earlier violation; this one came during {own.last}, and may be another bug"
 
 
 def _in_context(failure: Failure, attempt: Attempt) -> Failure:

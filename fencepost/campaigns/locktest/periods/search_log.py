@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from pathlib import Path
 
+from checker import Finding
 from checker.claims import release_answers
 from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety
@@ -183,16 +184,16 @@ def kinds_until(attempt: Attempt, earlier: Sequence[str], time_s: float = float(
 
 def first_shown_s(attempt: Attempt, claim: str) -> float:
     """Return when the bug that violates this claim first showed in a period."""
+    return min(shown_s(attempt, one) for one in attempt.violations if family_of(one.claim) == family_of(claim))
+
+
+def shown_s(attempt: Attempt, finding: Finding) -> float:
+    """Return when a violation showed. Two grants show theirs at once. With one grant, a later call does."""
     end_s = attempt.evidence.history.events[-1].time / 1e9
-    times_s = []
-    for finding in attempt.violations:
-        if family_of(finding.claim) == family_of(claim):
-            # Two grants show their violation at once. With one grant, a later call does.
-            acquires = [one for one in finding.operations if one.f == "acquire"]
-            calls = acquires if len(acquires) > 1 else finding.operations
-            recorded_s = finding.data.get("exited_s", finding.data.get("read_s", end_s))
-            times_s.append(max((one.completed_s or one.invoked_s for one in calls), default=recorded_s))
-    return min(times_s)
+    acquires = [one for one in finding.operations if one.f == "acquire"]
+    calls = acquires if len(acquires) > 1 else finding.operations
+    recorded_s: float = finding.data.get("exited_s", finding.data.get("read_s", end_s))
+    return max((one.completed_s or one.invoked_s for one in calls), default=recorded_s)
 
 
 def _traits(attempt: Attempt) -> set[Hashable]:

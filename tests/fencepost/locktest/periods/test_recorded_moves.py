@@ -47,6 +47,16 @@ def test_a_replay_has_the_moves_up_to_the_violation():
     assert (bug.needs.move, repeated(result, bug)) == ("kill-leader", (moves[-1], *moves[1:]))
 
 
+DENIED = f"0 acquire k3 {stories.TERMS}\n0 ok\n0 release k3\n0 fail not-held\n"
+
+
+@pytest.mark.parametrize(("earlier", "replayed"), [("", "pause-other"), (DENIED, "kill-all")], ids=["first", "later"])
+def test_an_entry_names_its_own_move_once_even_if_it_replays_that_of_an_earlier_violation(earlier, replayed):
+    result = searched(Story(during=made("kill-all"), after=earlier + made("pause-other") + TWO_HOLDERS))
+    (bug,) = result.failures
+    assert (repeated(result, bug)[-1], dict(bug.rows)["Moves"].count("pause-other")) == (replayed, 1)
+
+
 @pytest.mark.parametrize(("shown_s", "move"), [(1.5, "pause-leader"), (4.5, "pause-leader"), (5.5, "kill-all")])
 def test_a_move_takes_the_blame_from_the_last_only_once_its_fault_has_begun(shown_s, move):
     story = made_up_runs.Story().fault("pause", 2, 3).fault("kill", 5, 6)
