@@ -61,7 +61,7 @@ class Example:
             entry = violation.entry
         else:
             entry = next(own, None) or next(traced, None) or bug_report.entry_of(recorded)
-        self._entry = replace(entry, id=violation.signature.id)
+        self._entry = entry.renamed(violation.signature.id)
         self._told = explanation.of_entry(entry, recorded)
         nodes = recorded.cluster.size
         faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})

@@ -108,7 +108,7 @@ def _worst_first(found: SuiteFindings) -> list[Lead]:
 
 def _bug(lead: Lead, found: SuiteFindings, elsewhere: bool) -> Bug:
     state = found.state(lead.finding)
-    entry = replace(lead.entry(elsewhere=elsewhere), id=lead.finding.id)
+    entry = lead.entry(elsewhere=elsewhere).renamed(lead.finding.id)
     # A finding of an earlier release has no report, and the numbers in its picture are not those of `Seen`.
     is_current = RunFolder(lead.repro.parent).report.is_file()
     folder = (lead.repro if is_current else lead.report or lead.repro).parent

@@ -209,6 +209,11 @@ class BugEntry:
         """Return the entry with what only its reader's situation can add."""
         return replace(self, more=(*self.more, *rows), replay=replay or self.replay)
 
+    def renamed(self, bug_id: str) -> BugEntry:
+        """Return the entry with another ID, also in the commands that it suggests."""
+        more = tuple((label, text.replace(f" {self.id}`", f" {bug_id}`")) for label, text in self.more)
+        return replace(self, id=bug_id, more=more)
+
     def rows(self) -> list[Row]:
         rows = [
             *labelled("Seen", self.marked_steps),

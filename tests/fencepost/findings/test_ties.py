@@ -224,6 +224,11 @@ def test_a_commit_s_bug_is_new_once_and_outlives_the_fix_of_the_known_one(fault,
     assert {bug.latest_ids for bug in found.known} == {(a,), (b,)}
 
 
+def test_a_bug_that_gets_another_id_suggests_commands_with_that_one():
+    entry = BugEntry(OVERLAP, "", "f1", more=(("Story", "`fencepost shrink f1` looks for one"), ("Also", "late (f1)")))
+    assert [text.count("f2") for _, text in entry.renamed("f2").more] == [1, 0]
+
+
 def test_one_bug_stays_one_accepted_bug_by_any_check_and_route(search, tmp_path):
     a = new(tmp_path, search("b"), search("a", "pause"))
     later = (
