@@ -67,13 +67,19 @@ def added(record: Sequence[Tally], tally: Tally) -> tuple[Tally, ...]:
     return *earlier, replace(tally, failures=last.failures + tally.failures, chances=last.chances + tally.chances)
 
 
+def on_broken_code(record: Sequence[Tally]) -> list[Tally]:
+    """Return the tallies of the builds that have shown the bug. Only their passes are misses."""
+    broken = {tally.code for tally in record if tally.has_bug}
+    return [tally for tally in record if tally.code in broken]
+
+
 def evidence(record: Sequence[Tally], story: str, start: ReplayCounts) -> ReplayCounts:
     """Return the evidence of a story, given what was known about it before the record began."""
-    broken = {tally.code for tally in record if tally.has_bug}
+    broken = on_broken_code(record)
     total = start
     for tally in record:
         failures, chances = (tally.failures, tally.chances) if tally.story == story else (0, 0)
-        if tally.code in broken:
+        if tally in broken:
             total = total.with_bug(failures, chances)
         elif tally.fixed:  # if the bug returns, the clean runs of its fix were no misses
             total = replace(total, clean=0)

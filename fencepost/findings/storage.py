@@ -399,8 +399,9 @@ def page(finding: TrackedBug) -> str:
     )
     seen, runs = sum(night.seen for night in finding.nights), sum(night.runs for night in finding.nights)
     also = f"\n- also violates: {escaped(', '.join(finding.also))}" if finding.also else ""
-    failures, chances = sum(tally.failures for tally in finding.record), sum(tally.chances for tally in finding.record)
-    replayed = f"\n- reproduced in {failures} of {chances} runs of its replay" if chances else ""
+    broken = replay_record.on_broken_code(finding.record)
+    failures, chances = sum(tally.failures for tally in broken), sum(tally.chances for tally in broken)
+    replayed = f"\n- reproduced in {failures} of {chances} runs of its replay on code with the bug" if chances else ""
     fixed = f"\n- fixed: {escaped(finding.proof)}" if finding.proof else ""
     entry = finding.on_page
     story = f"![What happened](picture.svg)\n\n{bug_report.steps(finding.steps)}\n\n" if finding.needs_steps else ""

@@ -22,6 +22,7 @@ _EFFECTS = (FAILOVERS, FULL_CRASHES, *map(row_of, OF_STORES))
 _NOTES = {
     "*": "* beside other kinds of fault, any of which may be the cause",
     ": ": "after the colon: the chances, which are calls that tested whether the guarantee survived the fault",
+    " chance": "only chances: the verdict is in the row of the fault that caused this",
     "(": "in parentheses: how many hit the leader",
     ", ": "seconds: the longest time without a successful call",
     "not tested": "not tested: no call after the fault had a chance to violate this",

@@ -106,7 +106,7 @@ def run(
 
 def _not_run(plan: Plan, *, interrupted: bool) -> Iterator[SuiteRun]:
     for place, one, needs_s in plan.missed():
-        late = f"the time budget ran out before this scenario ran; it needs at least {needs_s:.0f} s"
+        late = f"the time budget ran out before this scenario ran; it may take {needs_s:.0f} s"
         why = "the suite was interrupted before this scenario ran" if interrupted else late
         variant = ", ".join(filter(None, (plan.variant(place), None if one.seed is None else f"seed {one.seed}")))
         yield SuiteRun(one.file, one.name, Status.NOT_RUN, why, variant=variant)

@@ -9,8 +9,9 @@ from cluster.container_spec import Deployment
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest.judging.failure_marks import of_search
 from fencepost.commands import bug_ids
-from fencepost.findings import ties
+from fencepost.findings import storage, ties
 from fencepost.findings.finding import FurtherId, Size, SuiteRunCounts, TrackedBug
+from fencepost.findings.replay_record import Tally
 from fencepost.findings.sightings import REPLAY
 from fencepost.findings.ties import Tie
 from fencepost.gates.suites.early_filing import EarlyFiling
@@ -222,6 +223,12 @@ def test_a_commit_s_bug_is_new_once_and_outlives_the_fix_of_the_known_one(fault,
     _, found = night(tmp_path, search("b", fault, "4"), replays={a: replayed(tmp_path, "4", passed=True)})
     assert ([bug.id for bug in found.fixed], found.new) == ([a], [])
     assert {bug.latest_ids for bug in found.known} == {(a,), (b,)}
+
+
+def test_the_rate_on_a_finding_s_page_leaves_out_the_runs_of_its_fix(search, tmp_path):
+    (bug,) = night(tmp_path, search("a"))[1].new
+    record = Tally("1", "", False, "s", 0, 1), Tally("1", "", True, "s", 3, 3), Tally("2", "", False, "s", 0, 8)
+    assert " 3 of 4 " in storage.page(replace(bug, record=record))
 
 
 def test_a_bug_that_gets_another_id_suggests_commands_with_that_one():
