@@ -46,6 +46,8 @@ class Reproduces:
     is_edited: bool = field(default=False, compare=False)
     #: The kinds of fault across which a clean run needs a chance of violating the first of the `checks`.
     across: tuple[str, ...] = ()
+    #: In a suite, the moves that other open bugs have and this one lacks. They are not part of the file.
+    foreign_moves: frozenset[str] = field(default=frozenset(), compare=False)
 
     def with_rate(self, seen: int, runs: int) -> Reproduces:
         return replace(self, seen=seen, runs=runs)

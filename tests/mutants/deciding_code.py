@@ -88,6 +88,7 @@ AREAS = {
         "fencepost/campaigns/replays/promise_changes.py": ALL,
         "fencepost/campaigns/replays/story_changes.py": ALL,
         "fencepost/campaigns/replays/trial.py": ALL,
+        "fencepost/campaigns/replays/unsafe_moves.py": ALL,
         "fencepost/findings/finding.py": only("_since gone is_closed state appeared has_returned"),
         "fencepost/findings/replay_record.py": ALL,
         "fencepost/gates/suites/finding_replays.py": only("_filed _judged passed _is_telling _limits _replay"),

@@ -17,18 +17,14 @@ from pathlib import Path
 
 import yaml
 
-import checker
-from checker.severity import is_safety
-from checker.timeline import NANOSECONDS
-from checker.verdict import Verdict
 from cluster.plurals import counted
 from fencepost.basics.atomic_files import write_text
 from fencepost.basics.run_folder import RunFolder
+from fencepost.campaigns.replays import unsafe_moves
 from fencepost.campaigns.replays.reduction.trials import Attempt
 from fencepost.campaigns.replays.trial import Shown
 from fencepost.findings.sightings import have_same_code
 from fencepost.results.bugs.needs import Needs
-from fencepost.results.diagnosis.first_violations import shown_s
 from fencepost.results.evidence import ReplayCounts, Risk
 from fencepost.runs.analysis.outcome import Outcome
 from fencepost.runs.interrupts import SIGNALS, terminable
@@ -38,7 +34,6 @@ from fencepost.scenario import Scenario, container_replay
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.scenario.reproduces import Reproduces
 from nemesis.kinds import REPEATED
-from nemesis.walk.move_names import MOVE
 
 #: A race without a story often needs several runs, and only one that fails is evidence.
 RUNS_MAX = 10
@@ -142,14 +137,7 @@ def _with_last_move(replay: Scenario) -> Scenario:
 def _is_in_own_move(replay: Scenario, run: Outcome) -> bool:
     """Return whether a replay was unsafe during the move that it is about. A known bug may break those before it."""
     moves = [move for fault in replay.nemesis for move in fault.listed(REPEATED)]
-    if not moves:
-        return True
-    assert run.results is not None
-    claims = (run.results.claims[claim] for claim in run.results.violated if is_safety(claim))
-    times_s = [shown_s(found) for claim in claims for found in claim.findings if found.verdict is Verdict.INVALID]
-    begun = [event for event in checker.read(run.folder.history).events if event.f == MOVE]
-    latest = (next((one for one in reversed(begun) if one.time / NANOSECONDS <= at_s), None) for at_s in times_s)
-    return any(event and event.value == {MOVE: moves[-1]} for event in latest)
+    return not moves or moves[-1] in unsafe_moves.of(run)
 
 
 def _on_build_of(example: RunFolder, replay: Scenario, folder: Path) -> Scenario:

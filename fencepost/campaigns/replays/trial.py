@@ -11,6 +11,7 @@ from checker.severity import is_safety
 from checker.verdict import COVERAGE, NEUTRAL, Results, Verdict
 from fencepost.basics import vocabulary
 from fencepost.basics.exits import Exit
+from fencepost.campaigns.replays import unsafe_moves
 from fencepost.results.bugs import fair_replay, own_steps, same_bug
 from fencepost.results.diagnosis import first_violations
 from fencepost.results.entries import bug_entry
@@ -22,6 +23,7 @@ from fencepost.scenario import Scenario
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.story import step_name
 from nemesis.kinds import REPEATED
+from nemesis.walk.move_names import name_of
 
 
 class Shown(StrEnum):
@@ -85,6 +87,8 @@ def _violation(outcome: Outcome, results: Results, bug: Reproduces) -> Trial:
     violated = [*results.violated, *(entry.claim for entry in entries)]
     unsafe = [entry for entry in entries if entry.safety]
     if unsafe and any(map(is_safety, bug.checks)) and _leaves_check_to_chance(outcome.scenario):
+        if move := _foreign_move(outcome, bug):
+            return Trial(outcome, Shown.DID_NOT_HAPPEN, reason=f"it failed during {move}, another known bug's move")
         first = min(unsafe, key=lambda entry: entry.claim not in bug.checks)
         return Trial(outcome, Shown.SAME_BUG, first, tuple(entry for entry in entries if not entry.safety))
     if not _is_same(bug, violated, entries) or _is_another_expectation(results, bug):
@@ -101,6 +105,12 @@ def _leaves_check_to_chance(replay: Scenario) -> bool:
         return False
     is_shrunk = bool(replay.workload.load and replay.reproduces.seen)
     return is_shrunk or any(fault.listed(REPEATED) for fault in replay.nemesis)
+
+
+def _foreign_move(outcome: Outcome, bug: Reproduces) -> str:
+    """Return the move of a run's first safety violation, if only another bug is known to break it."""
+    first = map(name_of, unsafe_moves.of(outcome)[:1]) if bug.foreign_moves else ()
+    return next((move for move in first if move in bug.foreign_moves), "")
 
 
 def _is_another_expectation(results: Results, bug: Reproduces) -> bool:

@@ -303,6 +303,7 @@ class FindingReplays:
     def _ran(self, job: _Job, story: Scenario, until: float, workers: Workers, **options: Any) -> _Ran:
         """Make the runs of a replay, and one more if they leave another symptom unconfirmed."""
         began_s = time.monotonic()
+        story = _beside(self._unfixed(job.finding), job.finding, story)
         run = partial(run_or_test.replay, story, self.store, until=until, deadline=self._deadline, workers=workers)
         replay = run(display=Count(self.console, name=job.finding.id), **options)
         self._run_s[job.finding.id] = replay.run_s
@@ -411,6 +412,12 @@ def _reason(replay: replays.Replay) -> str:
 
 def _claims(findings: Sequence[TrackedBug]) -> set[str]:
     return {claim for finding in findings for claim in finding.claims}
+
+
+def _beside(unfixed: Sequence[TrackedBug], finding: TrackedBug, story: Scenario) -> Scenario:
+    """Return a finding's replay with the moves of the other open bugs, which must not count as its own failures."""
+    foreign = frozenset(move for other in unfixed for move in other.moves) - set(finding.moves)
+    return replace(story, reproduces=story.reproduces and replace(story.reproduces, foreign_moves=foreign))
 
 
 def _story(file: Path, finding: TrackedBug) -> Scenario:

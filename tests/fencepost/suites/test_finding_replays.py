@@ -8,6 +8,8 @@ from rich.console import Console
 
 from fencepost.basics.exits import UserError
 from fencepost.campaigns import run_or_test
+from fencepost.campaigns.replays import wanted
+from fencepost.findings import storage
 from fencepost.findings.sightings import Replayed
 from fencepost.gates.suites.finding_replays import FindingReplays
 from fencepost.scenario import read
@@ -54,3 +56,18 @@ def test_a_replay_s_rate_is_measured_before_a_search_takes_the_time(fuzz, left_s
     ):
         replays.run([SuiteEntry(file, fuzz=fuzz)], (1, 1), left_s)
     assert (measure.called, replays.by_finding[finding.id].reproduced) == (is_measured, reproduced)
+
+
+@pytest.mark.parametrize(("is_open", "foreign"), [(True, {"c"}), (False, set())])
+def test_a_replay_knows_the_moves_that_only_other_open_bugs_have(is_open, foreign, tmp_path):
+    (finding,) = night(tmp_path, Story().overlap(1).run(tmp_path))[1].new
+    file = tmp_path / "findings" / finding.id / "repro.yaml"
+    file.write_text(f"{CALM}name: load\n")
+    other = mock.Mock(moves=("b", "c"), is_closed=not is_open, signature=finding.signature)
+    known = [replace(finding, moves=("a", "b"))]
+    with (
+        mock.patch.object(storage, "load", side_effect=[known, [*known, other]]),
+        mock.patch.object(run_or_test, "replay", side_effect=UserError("not here")) as replay,
+    ):
+        FindingReplays(tmp_path / "findings", tmp_path, Console(quiet=True)).run([SuiteEntry(file)], (1, 1), None)
+    assert wanted(replay.call_args.args[0]).foreign_moves == foreign

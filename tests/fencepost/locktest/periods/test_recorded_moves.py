@@ -20,7 +20,7 @@ from fencepost.results.bugs.needs import Needs
 from fencepost.scenario import ScenarioError, load, read
 from fencepost.scenario.reproduces import Reproduces
 from fencepost.scenario.suite_file import SuiteEntry
-from tests.fencepost.locktest import stories
+from tests.fencepost.locktest import failed_campaign, stories
 from tests.fencepost.locktest.periods import scripted_search
 from tests.fencepost.locktest.periods.scripted_search import search
 from tests.fencepost.locktest.stories import CRASH, TWO_HOLDERS, Story, without_docker  # noqa: F401
@@ -189,3 +189,16 @@ def test_under_random_calls_any_safety_check_notices_the_bug(moves, load, seen, 
     replay = replace(replay, reproduces=bug, workload=replace(replay.workload, load=load))
     run = outcomes.of(replay, tmp_path / "run", outcomes.Run(violated, Verdict.INVALID))
     assert judge(run, bug).shown is (Shown.SAME_BUG if is_same else Shown.OTHER_BUG)
+
+
+@pytest.mark.parametrize(("times_s", "is_own"), [([1], True), ([11], False), ([11, 21], False), ([21, 31], True)])
+def test_a_replay_that_first_fails_in_another_bug_s_move_counts_neither_way(times_s, is_own, tmp_path):
+    history = made_up_runs.Story()
+    for at_s in times_s:
+        history.overlap(at_s)
+    for number, move in enumerate(("depose-unawares+ask", "kill-all", "depose-unawares"), 1):
+        history.nemesis(10_000 * number, "move", move=move)
+    bug = Reproduces((outcomes.CHECK,), foreign_moves=frozenset({"depose-unawares"}))
+    replay = replace(walk(tmp_path, "pace: cluster, moves: [kill-all]"), reproduces=bug)
+    trial = judge(replace(failed_campaign.outcome(tmp_path, history, "moves"), scenario=replay), bug)
+    assert (trial.shown is Shown.SAME_BUG, trial.is_clean) == (is_own, False)
