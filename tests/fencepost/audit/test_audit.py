@@ -95,9 +95,13 @@ def test_a_running_audit_names_a_bug_by_its_path(audits, tmp_path, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [[], ["--keep-data"]])
 def test_an_audit_has_server_data_only_on_request(audits, tmp_path, monkeypatch, options):
-    monkeypatch.setattr(node_evidence, "collect", lambda run, *_: (run / "nodes/n1/data").mkdir(parents=True))
+    def collect(run, *_):
+        (run / "nodes/n1/data").mkdir(parents=True)
+        (run / "nodes/n1/data/log").write_text("a grant")
+
+    monkeypatch.setattr(node_evidence, "collect", collect)
     fencepost("audit", "load.yaml", "--subject", "release.whl", "--out", tmp_path, *options, cwd=audits)
-    assert bool([*tmp_path.glob("runs/*/*/nodes/n1/data")]) == bool(options)
+    assert bool([*tmp_path.glob("runs/*/*/nodes/n1/data/log")]) == bool(options)
 
 
 def test_a_planted_bug_got_worse_and_is_named(audits):
