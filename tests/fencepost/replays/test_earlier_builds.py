@@ -9,12 +9,13 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
+from checker.verdict import ClaimResult, Finding, Results, Verdict
 from cluster.container_spec import Deployment
 from cluster.places.docker.compose import recorded_project
 from fencepost.basics.atomic_files import write_json
 from fencepost.basics.run_folder import RunFolder
 from fencepost.campaigns.locktest import bug_stories
-from fencepost.campaigns.replays import Shown, Trial, earlier_builds
+from fencepost.campaigns.replays import Shown, Trial, earlier_builds, unsafe_moves
 from fencepost.campaigns.replays.reduction.trials import Attempt, Ran
 from fencepost.results.bugs.failure import Trigger
 from fencepost.results.bugs.needs import Needs
@@ -134,6 +135,20 @@ def test_repeated_moves_are_evidence_only_if_the_last_one_fails(at_s, fails, tmp
     comparison = earlier_builds.Comparison(replay, Reproduces(), tmp_path, math.inf, print)
     with mock.patch.object(Attempt, "run", side_effect=[Ran(Trial(run, FAILS), 1), "no network"]):
         assert bool(comparison.added_to(Needs(), {"a": build(run.folder.path)}).fails_beside) is fails
+
+
+def test_neither_a_doubt_nor_an_outage_makes_a_move_unsafe(tmp_path):
+    history = Story().overlap(11)
+    for number, move in enumerate(("kill-all", "pause-leader"), 1):
+        history.nemesis(10_000 * number, "move", move=move)
+    run = failed_campaign.outcome(tmp_path, history, "moves")
+    unsafe = run.results.claims[failed_campaign.CLAIM]
+    doubt, outage = Finding(failed_campaign.CLAIM, Verdict.UNKNOWN, ""), Finding("available", Verdict.INVALID, "")
+    claims = {
+        doubt.claim: ClaimResult(Verdict.INVALID, (*unsafe.findings, doubt)),
+        outage.claim: ClaimResult(Verdict.INVALID, (outage,)),
+    }
+    assert unsafe_moves.of(dataclasses.replace(run, results=Results(claims, {}, {}, 0))) == ["kill-all"]
 
 
 def test_the_earlier_build_gets_the_last_move_alone_and_all_moves_in_turn(tmp_path):
